@@ -4,6 +4,7 @@
 #define APUS_OPENSSL_H
 
 #include <stddef.h>
+#include <time.h>
 
 #define SSL_FUNCTIONS(F) \
     F(const void *, TLS_server_method, (void)) \
@@ -21,6 +22,7 @@
     F(int, SSL_CTX_set_cipher_list, (void *, const char *)) \
     F(int, SSL_CTX_set_ciphersuites, (void *, const char *)) \
     F(int, SSL_CTX_set_session_id_context, (void *, const unsigned char *, unsigned)) \
+    F(void *, SSL_CTX_get0_certificate, (const void *)) \
     F(void *, SSL_new, (void *)) \
     F(void, SSL_free, (void *)) \
     F(int, SSL_set_fd, (void *, int)) \
@@ -34,7 +36,7 @@
     F(int, SSL_get_error, (const void *, int)) \
     F(int, SSL_shutdown, (void *)) \
     F(int, SSL_is_init_finished, (const void *)) \
-    F(void *, SSL_get1_peer_certificate, (const void *)) \
+    F(void *, SSL_get0_peer_certificate, (const void *)) \
     F(long, SSL_get_verify_result, (const void *))
 
 #define CRYPTO_FUNCTIONS(F) \
@@ -42,9 +44,6 @@
     F(void, ERR_clear_error, (void)) \
     F(const char *, ERR_reason_error_string, (unsigned long)) \
     F(void *, BIO_new_mem_buf, (const void *, int)) \
-    F(const void *, BIO_s_mem, (void)) \
-    F(void *, BIO_new, (const void *)) \
-    F(int, BIO_read, (void *, void *, int)) \
     F(int, BIO_free, (void *)) \
     F(void *, PEM_read_bio_X509, (void *, void *, void *, void *)) \
     F(void *, PEM_read_bio_PrivateKey, (void *, void *, void *, void *)) \
@@ -58,7 +57,19 @@
     F(void, EVP_PKEY_free, (void *)) \
     F(int, X509_STORE_add_cert, (void *, void *)) \
     F(void *, X509_get_subject_name, (const void *)) \
-    F(int, X509_NAME_print_ex, (void *, const void *, int, unsigned long)) \
+    F(int, X509_NAME_get0_der, (const void *, const unsigned char **, size_t *)) \
+    F(int, X509_STORE_set_flags, (void *, unsigned long)) \
+    F(const void *, X509_get0_notBefore, (const void *)) \
+    F(const void *, X509_get0_notAfter, (const void *)) \
+    F(int, X509_cmp_current_time, (const void *)) \
+    F(int, ASN1_TIME_to_tm, (const void *, struct tm *)) \
+    F(void *, d2i_PUBKEY, (void **, const unsigned char **, long)) \
+    F(void *, EVP_MD_CTX_new, (void)) \
+    F(void, EVP_MD_CTX_free, (void *)) \
+    F(int, EVP_DigestVerifyInit_ex, (void *, void **, const char *, void *, const char *, void *, const void *)) \
+    F(int, EVP_DigestVerify, (void *, const unsigned char *, size_t, const unsigned char *, size_t)) \
+    F(int, EVP_PKEY_CTX_set_rsa_padding, (void *, int)) \
+    F(int, EVP_PKEY_CTX_set_rsa_pss_saltlen, (void *, int)) \
     F(const char *, X509_verify_cert_error_string, (long)) \
     F(int, X509_VERIFY_PARAM_set1_ip_asc, (void *, const char *))
 
@@ -68,6 +79,9 @@ struct openssl {
     CRYPTO_FUNCTIONS(APUS_DECLARE)
 };
 #undef APUS_DECLARE
+
+// The table. It is filled once `apus_tls_load` has returned NULL.
+const struct openssl *apus_openssl(void);
 
 enum {
     SSL_CTRL_MODE_ = 33,
@@ -87,8 +101,24 @@ enum {
     SSL_ERROR_WANT_WRITE_ = 3,
     SSL_ERROR_SYSCALL_ = 5,
     SSL_ERROR_ZERO_RETURN_ = 6,
+    ERR_LIB_SSL_ = 20,
+    ERR_LIB_OFFSET_ = 23,
+    // The reason of an error is this plus the number of the alert that the peer sent.
+    SSL_AD_REASON_OFFSET_ = 1000,
+    SSL_AD_BAD_CERTIFICATE_ = 42,
+    SSL_AD_CERTIFICATE_EXPIRED_ = 45,
+    SSL_AD_CERTIFICATE_UNKNOWN_ = 46,
+    SSL_AD_UNKNOWN_CA_ = 48,
+    SSL_AD_CERTIFICATE_REQUIRED_ = 116,
+    X509_V_FLAG_PARTIAL_CHAIN_ = 0x80000,
+    X509_V_ERR_CERT_HAS_EXPIRED_ = 10,
+    X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT_ = 18,
+    X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN_ = 19,
+    X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY_ = 20,
+    X509_V_ERR_HOSTNAME_MISMATCH_ = 62,
+    X509_V_ERR_IP_ADDRESS_MISMATCH_ = 64,
+    RSA_PKCS1_PSS_PADDING_ = 6,
+    RSA_PSS_SALTLEN_DIGEST_ = -1,
 };
-// XN_FLAG_RFC2253 without the escapes for other than ASCII, which Java writes as they are.
-#define NAME_RFC2253_ 0x1110313UL
 
 #endif

@@ -39,6 +39,8 @@ const char *apus_tls_load(void) {
     return load_problem;
 }
 
+const struct openssl *apus_openssl(void) { return &ssl; }
+
 // MARK: Certificates
 
 // Never asks at the terminal: without a password there is none.
@@ -122,6 +124,8 @@ static const char *trust(void *context, const struct apus_tls_settings *settings
         ssl.SSL_CTX_set_default_verify_paths(context);
         return NULL;
     }
+    // As in Java, every certificate in the store is trusted, whether or not it is a root.
+    ssl.X509_STORE_set_flags(ssl.SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN_);
     int count = 0;
     void *bio = reader(settings->trusted), *certificate;
     if (bio && settings->trusted_is_pkcs12) {
@@ -140,6 +144,20 @@ static const char *trust(void *context, const struct apus_tls_settings *settings
     }
     if (bio) ssl.BIO_free(bio);
     return count ? NULL : "the trust store holds no certificate that can be read";
+}
+
+// Returns NULL if there is no certificate or it is valid now. Else `text`, which says why it is not.
+static const char *check_dates(const void *certificate, char *text, size_t size) {
+    if (!certificate) return NULL;
+    const void *start = ssl.X509_get0_notBefore(certificate), *end = ssl.X509_get0_notAfter(certificate);
+    struct tm date;
+    if (ssl.X509_cmp_current_time(end) < 0 && ssl.ASN1_TIME_to_tm(end, &date) == 1)
+        strftime(text, size, "the certificate expired on %F %T UTC: renew it", &date);
+    else if (ssl.X509_cmp_current_time(start) > 0 && ssl.ASN1_TIME_to_tm(start, &date) == 1)
+        strftime(text, size, "the certificate is not valid before %F %T UTC: check the clock", &date);
+    else
+        return NULL;
+    return text;
 }
 
 // MARK: Contexts
@@ -175,6 +193,8 @@ void *apus_tls_make_context(
     void *context =
         ssl.SSL_CTX_new(settings->is_server ? ssl.TLS_server_method() : ssl.TLS_client_method());
     const char *reason = context ? fill(context, settings) : "OpenSSL makes no context";
+    char dates[128];
+    if (!reason) reason = check_dates(ssl.SSL_CTX_get0_certificate(context), dates, sizeof dates);
     // What it has met on the way to the end of a PEM file is no error of a later call.
     ssl.ERR_clear_error();
     if (!reason) return context;
@@ -199,20 +219,21 @@ void *apus_tls_accept(void *context, int socket) {
     return checked(session, session && ssl.SSL_set_fd(session, socket) == 1);
 }
 
-static int expect_host(void *session, const char *host) {
+static int expect_host(void *session, const char *host, int checks) {
     unsigned char address[16];
     if (inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1)
-        return ssl.X509_VERIFY_PARAM_set1_ip_asc(ssl.SSL_get0_param(session), host);
+        return !checks || ssl.X509_VERIFY_PARAM_set1_ip_asc(ssl.SSL_get0_param(session), host);
+    // Sent even if it is not checked: proxies route by it.
     ssl.SSL_ctrl(session, SSL_CTRL_SET_TLSEXT_HOSTNAME_, 0, (void *)host);
-    return ssl.SSL_set1_host(session, host);
+    return !checks || ssl.SSL_set1_host(session, host);
 }
 
-void *apus_tls_connect(void *context, int socket, const char *host) {
+void *apus_tls_connect(void *context, int socket, const char *host, int checks_host) {
     void *session = ssl.SSL_new(context);
     if (session) ssl.SSL_set_connect_state(session);
     return checked(
         session,
-        session && ssl.SSL_set_fd(session, socket) == 1 && (!host || expect_host(session, host) == 1));
+        session && ssl.SSL_set_fd(session, socket) == 1 && expect_host(session, host, checks_host));
 }
 
 void apus_tls_close(void *session) {
@@ -248,14 +269,51 @@ long apus_tls_write(void *session, const void *from, size_t size) {
     return result == APUS_TLS_ENDED ? APUS_TLS_FAILED : result;
 }
 
+// Why this side refuses the peer's certificate.
+static const char *our_refusal(long result) {
+    switch (result) {
+    case X509_V_ERR_CERT_HAS_EXPIRED_: return "it has expired, or one that signed it has";
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT_:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN_:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY_:
+        return "its authority is unknown (add it to ssl.truststore.location)";
+    case X509_V_ERR_HOSTNAME_MISMATCH_:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH_:
+        return "it is for another host (connect by a name or address in its subjectAltName)";
+    default: return ssl.X509_verify_cert_error_string(result);
+    }
+}
+
+// Why the peer refuses our certificate; NULL if `error` is about something else.
+static const char *their_refusal(unsigned long error) {
+    switch (error - (ERR_LIB_SSL_ << ERR_LIB_OFFSET_) - SSL_AD_REASON_OFFSET_) {
+    case SSL_AD_BAD_CERTIFICATE_:
+    case SSL_AD_CERTIFICATE_UNKNOWN_: return "the peer refuses our certificate";
+    case SSL_AD_CERTIFICATE_EXPIRED_: return "the peer says that our certificate has expired";
+    case SSL_AD_UNKNOWN_CA_: return "the peer does not know the authority of our certificate";
+    case SSL_AD_CERTIFICATE_REQUIRED_: return "the peer wants a certificate (set ssl.keystore.location)";
+    default: return NULL;
+    }
+}
+
+const char *apus_tls_unread_refusal(void *session) {
+    char byte;
+    apus_tls_read(session, &byte, 1);
+    const char *reason = their_refusal(ssl.ERR_get_error());
+    ssl.ERR_clear_error();
+    return reason;
+}
+
 void apus_tls_problem(void *session, char *text, size_t size) {
     int system = errno;
     long verified = ssl.SSL_get_verify_result(session);
     unsigned long code = ssl.ERR_get_error();
-    const char *reason = code ? ssl.ERR_reason_error_string(code) : NULL;
+    const char *reason = their_refusal(code);
+    if (code && !reason) reason = ssl.ERR_reason_error_string(code);
+    if (!reason && (system == EPIPE || system == ECONNRESET)) reason = apus_tls_unread_refusal(session);
     ssl.ERR_clear_error();
     if (verified != 0)
-        snprintf(text, size, "the certificate is refused: %s", ssl.X509_verify_cert_error_string(verified));
+        snprintf(text, size, "the certificate is refused: %s", our_refusal(verified));
     else if (reason)
         snprintf(text, size, "%s", reason);
     else
@@ -264,17 +322,10 @@ void apus_tls_problem(void *session, char *text, size_t size) {
 
 int apus_tls_is_established(void *session) { return ssl.SSL_is_init_finished(session); }
 
-int apus_tls_peer_name(void *session, char *name, size_t size) {
-    void *certificate = ssl.SSL_get1_peer_certificate(session);
-    if (!certificate) return 0;
-    void *bio = ssl.BIO_new(ssl.BIO_s_mem());
-    if (size > 0) name[0] = 0;
-    if (bio && size > 0 && size <= INT_MAX) {
-        ssl.X509_NAME_print_ex(bio, ssl.X509_get_subject_name(certificate), 0, NAME_RFC2253_);
-        int length = ssl.BIO_read(bio, name, (int)size - 1);
-        name[length > 0 ? length : 0] = 0;
-    }
-    if (bio) ssl.BIO_free(bio);
-    ssl.X509_free(certificate);
-    return 1;
+struct apus_tls_bytes apus_tls_peer_subject(void *session) {
+    void *certificate = ssl.SSL_get0_peer_certificate(session);
+    const unsigned char *der = NULL;
+    size_t length = 0;
+    if (certificate) ssl.X509_NAME_get0_der(ssl.X509_get_subject_name(certificate), &der, &length);
+    return (struct apus_tls_bytes){der, length};
 }

@@ -54,8 +54,8 @@ package struct ListenerOptions: Sendable {
     package var connection = ConnectionOptions()
     /// Connections the kernel may hold ready to be accepted (`socket.listen.backlog.size`).
     package var backlog = 1024
-    /// For the cluster's own nodes: connections are counted, but not refused for the number of all (for that
-    /// of one address they are), and take the memory they need.
+    /// For the cluster's own nodes: connections are counted, but not limited by the number or rate of all (by
+    /// those of one address they are), and take the memory they need.
     package var isUnlimited = false
 
     package init() {}

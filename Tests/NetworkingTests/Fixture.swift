@@ -23,6 +23,22 @@ final class Tally: Sendable {
     }
 }
 
+/// Passes values from loops to a test's thread, in order.
+final class Inbox<Value: Sendable>: Sendable {
+    private let values = Mutex<[Value]>([])
+    private let tally = Tally()
+
+    func add(_ value: Value) {
+        values.withLock { $0.append(value) }
+        tally.add()
+    }
+
+    func next() throws -> Value {
+        try #require(tally.wait())
+        return values.withLock { $0.removeFirst() }
+    }
+}
+
 /// Hands frames to a closure, and remembers the end.
 final class ScriptedHandler: ConnectionHandler {
     typealias OnFrame = @Sendable (Bytes, any Connection) -> Void

@@ -12,12 +12,10 @@ final class TLSPair: Sendable {
     private let seen = Seen()
 
     private final class Seen: Sendable { let name = Mutex<String?>(nil) }
-    /// Why the client's connection ended, or could not be had.
-    var clientEnd: String { ended.withLock { $0 } }
-    private let ended = Mutex("")
     private let group: EventLoopGroup
     private let listener: any Listener
-    private let client: TLSContext
+    let server: TLSContext
+    let client: TLSContext
 
     /// A file of `Tests/Certificates`.
     static func certificate(_ name: String) throws -> Bytes {
@@ -26,21 +24,27 @@ final class TLSPair: Sendable {
         return try file.read(count: file.size(), at: 0)
     }
 
+    static func settings(
+        isServer: Bool, _ identity: String?, trusting trusted: String = "ca.pem"
+    ) throws -> TLSSettings {
+        var settings = TLSSettings(isServer: isServer)
+        settings.identity = try identity.map { .init(content: try certificate($0)) }
+        settings.trusted = .init(content: try certificate(trusted))
+        return settings
+    }
+
     init(
         server: String = "server.pem", password: String? = nil,
-        clientCertificate: TLSSettings.ClientCertificate = .none, client: String? = nil
+        clientCertificate: TLSSettings.ClientCertificate = .none, client: String? = nil,
+        serverTrusts: String = "ca.pem", clientTrusts: String = "ca.pem"
     ) throws {
-        let trusted = TLSSettings.Store(content: try Self.certificate("ca.pem"))
-        var own = TLSSettings(isServer: true)
-        own.identity = .init(content: try Self.certificate(server), password: password)
-        own.trusted = trusted
+        var own = try Self.settings(isServer: true, server, trusting: serverTrusts)
+        own.identity?.password = password
         own.clientCertificate = clientCertificate
+        self.server = try TLSContext(own)
+        self.client = try TLSContext(Self.settings(isServer: false, client, trusting: clientTrusts))
         var options = ListenerOptions()
-        options.connection.tls = try TLSContext(own)
-        var theirs = TLSSettings(isServer: false)
-        theirs.trusted = trusted
-        theirs.identity = try client.map { .init(content: try Self.certificate($0)) }
-        self.client = try TLSContext(theirs)
+        options.connection.tls = self.server
         let world = World.posix(log: log)
         group = try EventLoopGroup(count: 2, name: "tls", world: world)
         do {
@@ -61,46 +65,39 @@ final class TLSPair: Sendable {
 
     deinit { group.shutdown(drainMilliseconds: 0) }
 
-    /// Sends a frame over a connection of its own, and returns what comes back.
-    func exchange(_ content: [UInt8]) throws -> [UInt8] {
-        var options = ConnectionOptions()
-        options.tls = client
-        let replies = Replies()
-        let loop = group.loops[0]
-        group.connect(
-            to: Endpoint(host: "127.0.0.1", port: port), on: loop, options: options,
-            timeoutMilliseconds: 20_000,
-            makeHandler: { connection in
-                loop.execute { connection.send(framed(Bytes(content))) }
-                return ScriptedHandler({ frame, connection in
-                    replies.add(.success(frame.array))
-                    connection.close("enough")
-                }) { replies.add(.failure(.init(reason: $0))) }
-            },
-            failed: { replies.add(.failure(.init(reason: "\($0)"))) })
-        let reply = try replies.next()
-        if case .failure(let end) = reply { ended.withLock { $0 = end.reason } }
-        return try reply.get()
-    }
-}
-
-/// What came of an exchange: the first that was heard of it.
-private final class Replies: Sendable {
     struct Ended: Error { let reason: String }
 
-    private let first = Mutex<Result<[UInt8], Ended>?>(nil)
-    private let tally = Tally()
-
-    func add(_ reply: Result<[UInt8], Ended>) {
-        let isFirst = first.withLock { first in
-            defer { first = first ?? reply }
-            return first == nil
+    /// Opens a connection. The result sends a frame over it, and returns what comes back.
+    func connect(host: String = "127.0.0.1") throws -> ([UInt8]) throws -> [UInt8] {
+        var options = ConnectionOptions()
+        options.tls = client
+        let opened = Inbox<Result<any Connection, NetworkError>>()
+        let replies = Inbox<Result<[UInt8], Ended>>()
+        group.connect(
+            to: Endpoint(host: host, port: port), on: group.loops[0], options: options,
+            timeoutMilliseconds: 20_000,
+            makeHandler: { connection in
+                opened.add(.success(connection))
+                return ScriptedHandler({ frame, _ in replies.add(.success(frame.array)) }) {
+                    replies.add(.failure(Ended(reason: $0)))
+                }
+            },
+            failed: { opened.add(.failure($0)) })
+        let connection = try opened.next().get()
+        return { content in
+            connection.loop.execute { connection.send(framed(Bytes(content))) }
+            return try replies.next().get()
         }
-        if isFirst { tally.add() }
     }
 
-    func next() throws -> Result<[UInt8], Ended> {
-        #expect(tally.wait())
-        return try #require(first.withLock { $0 })
+    /// Sends a frame over a connection of its own, and returns what comes back.
+    func exchange(_ content: [UInt8], host: String = "127.0.0.1") throws -> [UInt8] {
+        try withExtendedLifetime(self) { try connect(host: host)(content) }
+    }
+
+    /// Expects that a new connection ends, and that the client's reason has these words.
+    func expectRefusal(_ words: String, host: String = "127.0.0.1") throws {
+        let end = try #require(throws: Ended.self) { try exchange([1], host: host) }
+        #expect(end.reason.contains(words))
     }
 }

@@ -23,17 +23,83 @@ import Testing
         }
     }
 
-    @Test("a client that was told of another host does not go on")
-    func wrongHost() throws {
+    @Test(
+        "a client checks the server's name or address, unless told not to",
+        arguments: ["127.0.0.1", "localhost", ""])
+    func hostCheck(host: String) throws {
+        #expect(try TLSPair().exchange([1], host: host) == [1])
         let pair = try TLSPair(server: "elsewhere.pem")
-        #expect(throws: (any Error).self) { _ = try pair.exchange([1]) }
-        #expect(pair.clientEnd.contains("certificate"), "\(pair.clientEnd)")
+        try pair.expectRefusal("for another host", host: host)
+        var lenient = try TLSPair.settings(isServer: false, nil)
+        lenient.checksHost = false
+        try pair.client.reload(lenient)
+        #expect(try pair.exchange([1], host: host) == [1])
     }
 
-    @Test("a client whose certificate is wanted and that has none is refused")
-    func withoutCertificate() throws {
-        let pair = try TLSPair(clientCertificate: .required)
-        #expect(throws: (any Error).self) { _ = try pair.exchange([1]) }
+    @Test("a client says why it refuses a server's certificate")
+    func refusedServer() throws {
+        try TLSPair(server: "orphan.pem").expectRefusal("authority is unknown")
+        try TLSPair(server: "orphan.pem", clientTrusts: "expired.pem").expectRefusal("expired")
+    }
+
+    @Test("a client hears why the server refuses its certificate")
+    func refusedClient() throws {
+        try TLSPair(clientCertificate: .required).expectRefusal("wants a certificate")
+        try TLSPair(clientCertificate: .required, client: "stranger.pem").expectRefusal(
+            "does not know the authority")
+        try TLSPair(clientCertificate: .required, client: "orphan.pem", serverTrusts: "expired.pem")
+            .expectRefusal("our certificate has expired")
+    }
+
+    @Test("a certificate in the trust store is trusted without its root, and its siblings are not")
+    func pinned() throws {
+        #expect(try TLSPair(clientTrusts: "server.pem").exchange([1]) == [1])
+        try TLSPair(clientTrusts: "elsewhere.pem").expectRefusal("authority is unknown")
+    }
+
+    @Test("a reload changes new connections, and leaves open ones alone")
+    func reload() throws {
+        let pair = try TLSPair()
+        let old = try pair.connect()
+        #expect(try old([1]) == [1])
+        try pair.server.reload(TLSPair.settings(isServer: true, "elsewhere.pem"))
+        #expect(try old([2]) == [2])
+        try pair.expectRefusal("for another host")
+    }
+
+    @Test(
+        "an expired certificate or a wrong key is refused, and the old one stays",
+        arguments: [("expired.pem", "expired on 20"), ("server.pem", "does not belong")])
+    func badIdentity(certificate: String, words: String) throws {
+        var settings = try TLSPair.settings(isServer: true, certificate)
+        settings.privateKey = try TLSPair.certificate("expired.pem")
+        #expect(throws: TLSUnavailable.self) { try TLSContext(settings) }
+        let pair = try TLSPair()
+        let error = try #require(throws: TLSUnavailable.self) { try pair.server.reload(settings) }
+        #expect(error.description.contains(words))
+        #expect(try pair.exchange([1]) == [1])
+    }
+
+    @Test("settings print no password")
+    func hidden() {
+        let store = TLSSettings.Store(content: .empty, password: "hunter2")
+        var settings = TLSSettings(isServer: true)
+        settings.identity = store
+        var text = "\(settings) \(store) \([store])"
+        dump((settings, store), to: &text)
+        #expect(!text.contains("hunter2"))
+    }
+
+    /// The expected text is what Java 17 prints for this certificate.
+    @Test("a subject is spelt as Java spells it")
+    func javaSubject() throws {
+        let pair = try TLSPair(
+            clientCertificate: .required, client: "stranger.pem", serverTrusts: "stranger.pem")
+        #expect(try pair.exchange([7]) == [7])
+        let expected =
+            "1.2.840.113549.1.9.1=#16076240782e6f7267,CN=bob+UID=b,"
+            + ##"2.5.4.5=#130137,OU=\ a\=b\ ,O=Müller\, \"Söhne\",STREET=Main \#1,DC=org"##
+        #expect(pair.seenName == expected)
     }
 
     @Test("a client's certificate says who it is")

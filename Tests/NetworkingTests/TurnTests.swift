@@ -4,7 +4,7 @@ internal import Synchronization
 internal import Testing
 
 /// Time that passes when a test says so.
-private final class SteppedClock: Clock {
+final class SteppedClock: Clock {
     private let nanoseconds = Atomic<Int64>(1_000_000_000)
 
     func pass(milliseconds: Int64) {

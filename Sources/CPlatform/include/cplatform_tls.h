@@ -1,4 +1,4 @@
-// TLS by the system's OpenSSL 3, which is loaded when it is first needed: nothing to build with, and nothing
+// TLS and signatures by the system's OpenSSL 3, which is loaded when it is first needed: nothing to build with, and nothing
 // to carry where it is not used. Declared here, without OpenSSL's headers.
 #ifndef APUS_CPLATFORM_TLS_H
 #define APUS_CPLATFORM_TLS_H
@@ -45,10 +45,10 @@ void *apus_tls_make_context(
 void apus_tls_free_context(void *context);
 
 // TLS over a connected, non-blocking socket, which stays the caller's: as the server, or as its client. `host`
-// is the name or address that the server's certificate has to have; NULL checks none. NULL where there is no
-// memory.
+// is the server's name or address. Its certificate has to have it, unless `checks_host` is 0. NULL where there
+// is no memory.
 void *apus_tls_accept(void *context, int socket);
-void *apus_tls_connect(void *context, int socket, const char *host);
+void *apus_tls_connect(void *context, int socket, const char *host, int checks_host);
 void apus_tls_close(void *session);
 
 // What reading and writing return instead of a number of bytes.
@@ -71,8 +71,19 @@ void apus_tls_problem(void *session, char *text, size_t size);
 // Whether both sides have agreed.
 int apus_tls_is_established(void *session);
 
-// The subject of the peer's certificate as RFC 2253 writes it; 0 where it showed none that was checked.
-// A certificate may have no subject: then the name is empty.
-int apus_tls_peer_name(void *session, char *name, size_t size);
+// For a connection that has broken: why the peer refused our certificate, if it said so first. Else NULL.
+const char *apus_tls_unread_refusal(void *session);
+
+// The subject of the peer's checked certificate in DER, which the session keeps. Empty if it showed none.
+struct apus_tls_bytes apus_tls_peer_subject(void *session);
+
+// Reads a public key (SubjectPublicKeyInfo). NULL if it is malformed or OpenSSL is missing.
+void *apus_key_read(const unsigned char *der, long length);
+void apus_key_free(void *key);
+
+// 1 if the signature is right. `digest` is a name such as "SHA256". Used by any thread.
+int apus_key_verify(
+    void *key, const char *digest, int is_pss, const unsigned char *message, size_t message_length,
+    const unsigned char *signature, size_t signature_length);
 
 #endif

@@ -19,6 +19,9 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         case closed
     }
 
+    /// The reason given when the peer has ended the stream in good order.
+    static let closedByPeer = "closed by the peer"
+
     let id: UInt64
     let peer: String
     let peerAddress: String
@@ -164,6 +167,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     func ready(_ readiness: Readiness) {
         if !readiness.isDisjoint(with: .broken) {
             let code = System.pendingError(descriptor)
+            // A peer that refuses our certificate says why, and often resets the connection next.
+            if let refusal = tls?.unreadRefusal() { return violation("no TLS with it: \(refusal)") }
             end(code == 0 ? "the peer hung up" : "connection failed: \(System.text(code))")
             return
         }
@@ -214,7 +219,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     func inputEnded() {
         finish(
             frames.isBetweenFrames
-                ? "closed by the peer" : "closed by the peer in the middle of a frame")
+                ? Self.closedByPeer : "closed by the peer in the middle of a frame")
     }
 
     func endIfNothingIsOwed() {

@@ -2,15 +2,15 @@ internal import ApusPrimitives
 internal import CApusPlatform
 internal import Glibc
 
-/// A listening socket on one loop. Connections within the limits are passed on; others are closed
-/// at once. Before `accept` the system keeps those that come, as many as its backlog holds.
+/// A listening socket on one loop. Connections within the limits are passed on; others are closed.
+/// Before `accept` the system keeps those that come, as many as its backlog holds.
 ///
-/// `@unchecked Sendable`: `state` is touched on `home`'s thread only; the rest is constant.
+/// `@unchecked Sendable`: variables are touched on `home`'s thread only; the rest is constant.
 final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private enum State {
         case bound
         case accepting(registration: UInt64)
-        /// Out of descriptors: nothing is watched until the timer has run.
+        /// Out of descriptors, or beyond the rate: nothing is watched until the timer has run.
         case pausing(registration: UInt64, TimerToken)
         case closed
     }
@@ -19,6 +19,8 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private static let acceptsATurn = 128
     /// For how long nothing is accepted after the process or the system ran out of descriptors.
     private static let pauseMilliseconds: Int64 = 100
+    /// How many refused sockets are held at a time. More are closed at once.
+    private static let heldLimit = 128
 
     let name: String
     let endpoint: Endpoint
@@ -30,6 +32,8 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private var state = State.bound
     /// nil before `accept`.
     private var makeHandler: HandlerFactory?
+    /// Sockets of addresses beyond their rate, each with the timer that closes it.
+    private var held: [CInt: TimerToken] = [:]
 
     /// - Parameters:
     ///   - descriptor: a listening, non-blocking socket, owned from here on.
@@ -127,33 +131,52 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     func ready(_ readiness: Readiness) {
         guard case .accepting(let registration) = state else { return }
         for _ in 0..<Self.acceptsATurn {
+            if !isUnlimited, let delay = limits.acceptDelay(at: home.now) {
+                return pause(registration, milliseconds: delay)
+            }
             var peer = SocketAddress()
             switch System.accept(descriptor, peer: &peer) {
             case .done(let socket): admit(CInt(socket), peer.endpoint)
             case .wouldBlock: return
             case .failed(let code):
                 // Others tell of the one connection that was to be accepted and is gone again.
-                if [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(code) { pause(registration, code) }
-                return
+                guard [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(code) else { return }
+                home.peerLog.write(
+                    .error, at: home.now, "cannot accept on \(endpoint): \(System.text(code))")
+                return pause(registration, milliseconds: Self.pauseMilliseconds)
             }
         }
     }
 
     /// Passes a connection on, or closes it where the limits are reached.
     private func admit(_ socket: CInt, _ peer: Endpoint) {
-        if let refusal = limits.acquire(peer.host, beyondTotal: isUnlimited) {
+        if let refusal = limits.acquire(peer.host, at: home.now, beyondTotal: isUnlimited) {
             home.peerLog.write(
                 .warn, at: home.now, "refused the connection of \(peer) to \(name): \(refusal)")
+            if case .rate(_, _, let delay) = refusal, held.count < Self.heldLimit {
+                return hold(socket, milliseconds: delay)
+            }
             return System.close(socket)
         }
         if let makeHandler { accepted(socket, peer, makeHandler) }
     }
 
-    private func pause(_ registration: UInt64, _ code: CInt) {
-        home.peerLog.write(
-            .error, at: home.now, "cannot accept on \(endpoint): \(System.text(code))")
+    /// Closes a socket later, so that its client does not try again at once.
+    private func hold(_ socket: CInt, milliseconds: Int64) {
+        held[socket] = home.schedule(at: home.now.adding(milliseconds: milliseconds)) {
+            self.release(socket)
+        }
+    }
+
+    private func release(_ socket: CInt) {
+        guard let timer = held.removeValue(forKey: socket) else { return }
+        home.cancel(timer)
+        System.close(socket)
+    }
+
+    private func pause(_ registration: UInt64, milliseconds: Int64) {
         home.change(descriptor, registration, [])
-        let deadline = home.now.adding(milliseconds: Self.pauseMilliseconds)
+        let deadline = home.now.adding(milliseconds: milliseconds)
         let timer = home.schedule(at: deadline) { [weak self] in self?.resume() }
         state = .pausing(registration: registration, timer)
     }
@@ -169,6 +192,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     }
 
     private func end() {
+        held.keys.sorted().forEach(release)
         switch state {
         case .bound: break
         case .accepting(let registration): home.unregister(registration)

@@ -1,21 +1,53 @@
 internal import ApusPrimitives
 internal import CApusPlatform
+internal import Synchronization
 
 /// What TLS sessions have in common: keys, certificates and rules. Callable from any thread.
+package final class TLSContext: Sendable {
+    private let current: Mutex<LoadedContext>
+
+    /// - Throws: if OpenSSL 3 is missing or refuses the settings, or if this side's certificate
+    ///   is not valid now.
+    package init(_ settings: TLSSettings) throws(TLSUnavailable) {
+        current = Mutex(try LoadedContext(settings))
+    }
+
+    /// Uses other settings for new connections. Open connections go on as they are. Reading keys
+    /// takes time, so call it off the loops.
+    ///
+    /// - Throws: as `init` does. The old settings then stay in use.
+    package func reload(_ settings: TLSSettings) throws(TLSUnavailable) {
+        let loaded = try LoadedContext(settings)
+        current.withLock { current in
+            precondition(current.isServer == loaded.isServer, "a context cannot change sides")
+            current = loaded
+        }
+    }
+
+    /// Begins a session over a connected socket; nil where there is no memory.
+    ///
+    /// - Parameter host: the server that a client wants to reach.
+    func open(_ socket: CInt, host: String) -> TLSSession? {
+        current.withLock { $0 }.open(socket, host: host)
+    }
+}
+
+/// One set of settings, as OpenSSL holds it. OpenSSL keeps it until its last session has ended.
 ///
 /// `@unchecked Sendable`: OpenSSL counts who holds the context, and locks it.
-@safe package final class TLSContext: @unchecked Sendable {
-    fileprivate let handle: UnsafeMutableRawPointer
-    let settings: TLSSettings
+@safe private final class LoadedContext: @unchecked Sendable {
+    private let handle: UnsafeMutableRawPointer
+    private let checksHost: Bool
+    let isServer: Bool
 
-    /// - Throws: where OpenSSL 3 is not on this machine, or does not take the settings.
-    package init(_ settings: TLSSettings) throws(TLSUnavailable) {
+    init(_ settings: TLSSettings) throws(TLSUnavailable) {
         if let problem = unsafe apus_tls_load() {
             throw TLSUnavailable(
                 "TLS needs OpenSSL 3 (Debian: libssl3): "
                     + (unsafe String(cString: problem)))
         }
-        self.settings = settings
+        checksHost = settings.checksHost
+        isServer = settings.isServer
         unsafe handle = try Self.make(settings)
     }
 
@@ -85,15 +117,13 @@ internal import CApusPlatform
         return unsafe lendContents(contents[...], [])
     }
 
-    /// Begins a session over a connected socket; nil where there is no memory.
-    ///
-    /// - Parameter host: the server that a client wants to reach.
     func open(_ socket: CInt, host: String) -> TLSSession? {
-        let name = settings.checksHost ? host : nil
+        // An empty host is this machine. To OpenSSL it would mean that no name is checked.
+        let name = host.isEmpty ? "localhost" : host
         let session =
-            settings.isServer
+            isServer
             ? unsafe apus_tls_accept(handle, socket)
-            : unsafe apus_tls_connect(handle, socket, name)
-        return unsafe session.map { unsafe TLSSession($0, self) }
+            : unsafe apus_tls_connect(handle, socket, name, checksHost ? 1 : 0)
+        return unsafe session.map { unsafe TLSSession($0) }
     }
 }

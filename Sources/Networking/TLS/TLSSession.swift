@@ -10,16 +10,13 @@ internal import Glibc
     private static let recordBytes = 16 << 10
 
     private let handle: UnsafeMutableRawPointer
-    /// Keeps what the session rests on.
-    private let context: TLSContext
     private(set) var readingAwaitsWriting = false
     private(set) var writingAwaitsReading = false
     /// What is sent next, where it lies in several places.
     private var gathered: [UInt8] = []
 
-    init(_ handle: UnsafeMutableRawPointer, _ context: TLSContext) {
+    init(_ handle: UnsafeMutableRawPointer) {
         unsafe self.handle = unsafe handle
-        self.context = context
     }
 
     deinit { unsafe apus_tls_close(handle) }
@@ -30,10 +27,16 @@ internal import Glibc
     /// The subject of the peer's certificate, which has been checked, as RFC 2253 writes it; nil where it has
     /// shown none.
     var peerName: String? {
-        var name = [CChar](repeating: 0, count: 4096)
-        guard unsafe apus_tls_peer_name(handle, &name, name.count) == 1 else { return nil }
-        return String(
-            decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        // The session keeps these bytes, and they are copied at once.
+        let subject = unsafe apus_tls_peer_subject(handle)
+        let der = unsafe Array(UnsafeRawBufferPointer(start: subject.data, count: subject.length))
+        return der.isEmpty ? nil : DistinguishedName.text(of: der)
+    }
+
+    /// For a connection that has broken: why the peer refused our certificate, if it said so first.
+    func unreadRefusal() -> String? {
+        // The text is a constant.
+        unsafe apus_tls_unread_refusal(handle).map { unsafe String(cString: $0) }
     }
 
     /// Why the last call failed.

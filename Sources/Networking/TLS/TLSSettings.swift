@@ -1,9 +1,9 @@
 package import ApusPrimitives
 
 /// How one side of a TLS connection presents itself, and what it expects of the other (`ssl.*`).
-package struct TLSSettings: Sendable {
+package struct TLSSettings: Sendable, Unprintable {
     /// Certificates and private keys as their files have them: PEM, or a PKCS#12 store.
-    package struct Store: Sendable {
+    package struct Store: Sendable, Unprintable {
         package var content: Bytes
         package var password: String?
 
@@ -46,6 +46,14 @@ package struct TLSSettings: Sendable {
     package var checksHost = true
 
     package init(isServer: Bool) { self.isServer = isServer }
+}
+
+/// Holds keys or passwords, so printing or dumping it shows nothing.
+package protocol Unprintable: CustomStringConvertible, CustomReflectable {}
+
+extension Unprintable {
+    package var description: String { "[hidden]" }
+    package var customMirror: Mirror { Mirror(self, children: []) }
 }
 
 /// Why there is no TLS, as a sentence for the operator.
