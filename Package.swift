@@ -61,7 +61,7 @@ let package = Package(
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform"]),
-        module("Security", []),
+        module("Security", ["ApusPrimitives", "CApusPlatform"]),
         module("Coordination", ["ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives"]),
         module("Replication", ["ApusRecordFormat", "ApusPrimitives"]),
         module(
@@ -114,7 +114,7 @@ let package = Package(
             exclude: ["Golden"]),
         tests("LogCoreTests", ["LogCore", "ApusRecordFormat", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
-        tests("SecurityTests", ["ApusSecurity"]),
+        tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
         tests(
             "CoordinationTests",

@@ -12,6 +12,18 @@ public struct LoginModule: Sendable {
         return PlainLogin(user: String(decoding: name.exposed, as: UTF8.self), password: password)
     }
 
+    /// The token that this side logs in with, for OAUTHBEARER.
+    var token: Secret? { options["oauth.access.token"] }
+
+    /// The options `extension_<name>`, by name.
+    var extensions: [String: Secret] {
+        let prefix = "extension_"
+        return options.reduce(into: [:]) { found, option in
+            guard option.key.hasPrefix(prefix) else { return }
+            found[String(option.key.dropFirst(prefix.count))] = option.value
+        }
+    }
+
     /// The password of a client, for PLAIN.
     public func password(of user: String) -> Secret? { options["user_" + user] }
 

@@ -33,6 +33,8 @@ import Testing
         var text = ""
         dump(secret, to: &text)
         #expect(!"\(secret) \(String(reflecting: secret)) \(text)".contains("hunter2"))
+        #expect("\(secret) \([secret])" == "[hidden] [[hidden]]")
+        #expect(!(secret as Any is any Equatable))
         #expect(secret.matches(Secret("hunter2")))
         for other in ["hunter", "hunter22", "", "hunter3"] {
             #expect(!secret.matches(Secret(other)))

@@ -2,7 +2,8 @@ import ApusSecurity
 import Testing
 
 @Suite("Logging in by SCRAM") struct ScramTests {
-    private let credential = ScramCredential(
+    private var credential: ScramCredential { Self.credential }
+    private static let credential = ScramCredential(
         .sha256, password: Secret("pencil"),
         salt: Base64.decode("W22ZaJ0SNY7soEsUEjb6gQ==") ?? [], iterations: 4096)
 
@@ -72,6 +73,28 @@ import Testing
         #expect(try challenge("nobody") != challenge("somebody"))
     }
 
+    /// The salts that forty unknown users get beside a real user with this salt.
+    private func inventedSalts(like salt: [UInt8]) throws -> [[UInt8]] {
+        let sample = ScramCredential(
+            salt: salt, storedKey: Secret([]), serverKey: Secret([]), iterations: 8192)
+        return try (0..<40).map { user in
+            var server = ScramServer(.sha256, nonce: "x", pepper: Secret("pepper"), sample: sample)
+            { _ in nil }
+            let fields = try server.reply(to: "n,,n=\(user),r=abc").split(separator: ",")
+            #expect(fields[2] == "i=8192")
+            return Base64.decode(fields[1].dropFirst(2)) ?? []
+        }
+    }
+
+    @Test("an unknown user's salt and iterations look like a real user's")
+    func saltForm() throws {
+        #expect(Set(try inventedSalts(like: Array(0..<70)).map(\.count)) == [70])
+        // Kafka's tools make salts of letters and digits, nearly always 25 or 26 of them.
+        let salts = try inventedSalts(like: Array("1k3x9q0zt7m2c5v8b4n6w1e0ra".utf8))
+        #expect(Set(salts.map(\.count)).isSuperset(of: [25, 26]))
+        #expect(Set(salts.joined()) == Set("0123456789abcdefghijklmnopqrstuvwxyz".utf8))
+    }
+
     @Test("a proof for another login is refused, though it has the client's own part of the nonce")
     func otherNonce() throws {
         var client = ScramClient(.sha256, user: "user", password: Secret("pencil"), nonce: "abc")
@@ -115,7 +138,7 @@ import Testing
     }
 
     @Test(
-        "a server that wants too few or too many rounds is not obeyed", arguments: [1, 100_000_000])
+        "a server that wants too few or too many rounds is not obeyed", arguments: [4095, 16_385])
     func iterations(count: Int) throws {
         var client = ScramClient(.sha256, user: "user", password: Secret("pencil"), nonce: "abc")
         #expect(throws: LoginRefused.self) { try client.answer(to: "r=abcdef,s=AAAA,i=\(count)") }

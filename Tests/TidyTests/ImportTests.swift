@@ -11,7 +11,7 @@ struct ImportTests {
         "Networking": ["Primitives", "CPlatform"],
         "Coordination": ["WireProtocol", "RecordFormat", "Primitives"],
         "Replication": ["RecordFormat", "Primitives"],
-        "Security": [],
+        "Security": ["Primitives", "CPlatform"],
         "Server": [
             "Coordination", "Replication", "Security", "LogCore", "WireProtocol", "Networking",
             "RecordFormat", "Primitives",

@@ -87,6 +87,29 @@ struct TidyTests {
         expectNone(found)
     }
 
+    @Test("a Secret has no ==, and prints as [hidden]")
+    func secrets() throws {
+        let home = try #require(written.first { $0.path == "Sources/Security/Secret.swift" })
+        for property in ["description", "debugDescription"] {
+            #expect(
+                home.lines.contains { $0.hasSuffix("var \(property): String { \"[hidden]\" }") })
+        }
+        let comparisons = ["Equatable", "Hashable", "Comparable", "func =="]
+        expectNone(
+            lines(of: written) { file, line in
+                if line.contains(".exposed ==") || line.contains(".exposed !=") {
+                    return "compare secrets with `matches`, which takes constant time"
+                }
+                guard file.path == home.path || line.contains("Secret") else { return nil }
+                if contains("extension Secret", in: line) {
+                    return "keep Secret in one declaration"
+                }
+                return comparisons.first { contains($0, in: line) }.map {
+                    "Secret must not have \($0)"
+                }
+            })
+    }
+
     @Test("nothing is left for later in a comment")
     func postponed() {
         // Put together here, so that this file passes.

@@ -20,7 +20,16 @@ public enum Base64 {
 
     /// Returns nil for what is no such text.
     public static func decode(_ text: some StringProtocol) -> [UInt8]? {
-        let utf8 = Array(text.utf8)
+        decode(Array(text.utf8), digits: digits)
+    }
+
+    /// Reads the form that tokens use: `-` and `_` as the last digits, and padding optional.
+    static func decodeURL(_ utf8: some Collection<UInt8>) -> [UInt8]? {
+        let padding = repeatElement(UInt8(ascii: "="), count: (4 - utf8.count % 4) % 4)
+        return decode(Array(utf8) + padding, digits: Array(digits.dropLast(2)) + Array("-_".utf8))
+    }
+
+    private static func decode(_ utf8: [UInt8], digits: [UInt8]) -> [UInt8]? {
         guard utf8.count % 4 == 0 else { return nil }
         let padding = utf8.suffix(2).count { $0 == UInt8(ascii: "=") }
         var bytes: [UInt8] = []

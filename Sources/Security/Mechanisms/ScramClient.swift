@@ -3,19 +3,20 @@
 /// `first` is sent; `answer(to:)` makes of the challenge what is sent next; `check` says whether the server knew
 /// the password, too.
 public struct ScramClient: Sendable {
-    private let mechanism: ScramMechanism
-    private let password: Secret
+    private let password: ScramPassword
     private let nonce: String
     private let bare: String
-    private var expected = Secret([])
+    private var expected: Secret?
 
     /// - Parameter nonce: printable, without commas, and never used before.
     public init(_ mechanism: ScramMechanism, user: String, password: Secret, nonce: String) {
-        self.mechanism = mechanism
+        self.init(user: user, password: ScramPassword(mechanism, password), nonce: nonce)
+    }
+
+    init(user: String, password: ScramPassword, nonce: String) {
         self.password = password
         self.nonce = nonce
-        let name = user.map { $0 == "=" ? "=3D" : $0 == "," ? "=2C" : "\($0)" }.joined()
-        bare = "n=\(name),r=\(nonce)"
+        bare = "n=\(SASLName.escaped(user)),r=\(nonce)"
     }
 
     public var first: String { "n,,\(bare)" }
@@ -27,12 +28,13 @@ public struct ScramClient: Sendable {
             let iterations = fields["i"].flatMap({ Int($0) })
         else { throw LoginRefused("the server's challenge is malformed") }
         // Few are too easy to guess from what is sent next; many would keep this client busy for ever.
-        guard (ScramMechanism.iterations.lowerBound...1_000_000).contains(iterations) else {
-            throw LoginRefused("the server wants the password hashed \(iterations) times")
+        guard ScramMechanism.iterations.contains(iterations) else {
+            throw LoginRefused(
+                "the server wants the password hashed \(iterations) times, expected \(ScramMechanism.iterations)"
+            )
         }
-        let hash = mechanism.hash
-        let salted = hash.stretch(password.exposed, salt: salt, iterations: iterations)
-        let keys = ScramKeys(mechanism, saltedPassword: Secret(salted))
+        let hash = password.mechanism.hash
+        let keys = password.keys(salt: salt, iterations: iterations)
         let last = "c=biws,r=\(whole)"
         let transcript = Array("\(bare),\(challenge),\(last)".utf8)
         let signature = hash.authenticate(transcript, key: keys.stored.exposed)
@@ -43,7 +45,7 @@ public struct ScramClient: Sendable {
 
     public func check(_ last: String) throws(LoginRefused) {
         let signature = ScramFields(last)?["v"].flatMap { Base64.decode($0) }
-        guard let signature, expected.matches(Secret(signature)) else {
+        guard let signature, let expected, expected.matches(Secret(signature)) else {
             throw LoginRefused("the server does not know the password itself")
         }
     }

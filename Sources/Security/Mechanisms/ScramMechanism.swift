@@ -1,3 +1,5 @@
+package import ApusPrimitives
+
 /// SCRAM with one of its two hash functions (RFC 5802, RFC 7677).
 public enum ScramMechanism: Int8, CaseIterable, Sendable {
     // As Kafka's records and requests number them.
@@ -14,6 +16,11 @@ public enum ScramMechanism: Int8, CaseIterable, Sendable {
 
     /// How often a password is hashed. Fewer are too easy to guess; more would keep whoever logs in busy.
     public static let iterations = 4096...16384
+
+    /// A nonce for either side.
+    package static func nonce(from random: any RandomSource) -> String {
+        (0..<3).map { _ in String(random.next(), radix: 36) }.joined()
+    }
 }
 
 /// What a server keeps of a password: enough to check it, too little to log in with.
@@ -80,10 +87,4 @@ struct ScramFields {
     subscript(name: Character) -> Substring? { fields.first { $0.name == name }?.value }
     /// The names in their order.
     var names: [Character] { fields.map(\.name) }
-}
-
-/// Why somebody is not logged in: a sentence for the operator. The peer hears less.
-public struct LoginRefused: Error, Sendable, CustomStringConvertible {
-    public let description: String
-    public init(_ description: String) { self.description = description }
 }

@@ -4,8 +4,8 @@
 /// client's messages. Outputs: the answer to each, and in the end who it is.
 ///
 /// Somebody who does not exist is challenged, too, with a salt that stays the same for the name, and fails at
-/// the last step as with a wrong password. Not done: that salt has 20 bytes and the least iterations. Where a tool
-/// makes others, they still tell who exists.
+/// the last step as with a wrong password. That salt and the iterations imitate a sample. A user
+/// whose credential has another form than the sample can still be told to exist.
 public struct ScramServer: Sendable {
     public typealias Lookup = @Sendable (String) -> ScramCredential?
 
@@ -29,18 +29,22 @@ public struct ScramServer: Sendable {
     private let mechanism: ScramMechanism
     private let nonce: String
     private let pepper: Secret
+    private let sample: ScramCredential?
     private let lookup: Lookup
     private var state = State.new
 
     /// - Parameters:
     ///   - nonce: printable, without commas, and never used before.
     ///   - pepper: what salts of users who do not exist are made from; the same as long as the process lives.
+    ///   - sample: any real credential of this mechanism, and the same one each time.
     public init(
-        _ mechanism: ScramMechanism, nonce: String, pepper: Secret, lookup: @escaping Lookup
+        _ mechanism: ScramMechanism, nonce: String, pepper: Secret, sample: ScramCredential? = nil,
+        lookup: @escaping Lookup
     ) {
         self.mechanism = mechanism
         self.nonce = nonce
         self.pepper = pepper
+        self.sample = sample
         self.lookup = lookup
     }
 
@@ -69,14 +73,16 @@ public struct ScramServer: Sendable {
             fields.names.prefix(2) == ["n", "r"], let name = fields["n"], let theirs = fields["r"],
             !theirs.isEmpty
         else { throw LoginRefused("the first message of \(mechanism.name) is malformed") }
-        guard let user = Self.unescaped(name), !user.isEmpty else {
+        guard let user = SASLName.unescaped(name), !user.isEmpty else {
             throw LoginRefused("the name in the first message of \(mechanism.name) is malformed")
         }
         guard parts[1].isEmpty || parts[1] == "a=\(name)" else {
             throw LoginRefused("'\(user)' wants to act for somebody else, which is not offered")
         }
         let known = lookup(user)
-        let credential = known ?? invented(for: user)
+        // Made for every user, so that an unknown one takes no longer.
+        let invented = ScramCredential(inventedFor: user, mechanism, pepper: pepper, like: sample)
+        let credential = known ?? invented
         let whole = theirs + nonce
         let answer =
             "r=\(whole),s=\(Base64.encode(credential.salt)),i=\(credential.iterations)"
@@ -115,30 +121,5 @@ public struct ScramServer: Sendable {
         }
         let server = hash.authenticate(transcript, key: challenge.credential.serverKey.exposed)
         return .success(user: challenge.user, "v=\(Base64.encode(server))")
-    }
-
-    /// What nobody knows the password of.
-    private func invented(for user: String) -> ScramCredential {
-        let seed = mechanism.hash.authenticate(Array(user.utf8), key: pepper.exposed)
-        return ScramCredential(
-            salt: Array(seed.prefix(20)), storedKey: Secret(mechanism.hash.digest(seed)),
-            serverKey: Secret(seed), iterations: ScramMechanism.iterations.lowerBound)
-    }
-
-    /// `=2C` stands for a comma and `=3D` for an equals sign.
-    private static func unescaped(_ name: Substring) -> String? {
-        var result = ""
-        var rest = name
-        while let character = rest.popFirst() {
-            if character != "=" {
-                result.append(character)
-            } else if rest.hasPrefix("2C") || rest.hasPrefix("3D") {
-                result.append(rest.hasPrefix("2C") ? "," : "=")
-                rest.removeFirst(2)
-            } else {
-                return nil
-            }
-        }
-        return result
     }
 }
