@@ -32,6 +32,30 @@ import Testing
                 + "2192992a274fc1a836ba3c23a3feebbd454d4423643ce80e2a9ac94fa54ca49f")
     }
 
+    /// The expected values are from Python's hashlib.
+    @Test(
+        "of every length up to two blocks",
+        arguments: [
+            (SHA2.sha256, "2f2d4000d5f75fc70a1cdd5c05c8a31e"),
+            (.sha512, "f1ca8427c888b94d32191414922ccc59"),
+        ])
+    func padding(hash: SHA2, start: String) {
+        let digests = (0..<260).flatMap { hash.digest(Array(repeating: 0x61, count: $0)) }
+        #expect(hex(hash.digest(digests)).hasPrefix(start))
+    }
+
+    /// The expected values are from Python's hashlib.
+    @Test(
+        "of a password longer than a block, stretched",
+        arguments: [
+            (SHA2.sha256, "eb8f7d25f33f913f60be0c3a6d895138"),
+            (.sha512, "8cca2cf92583c4927d1b4522401f7d00"),
+        ])
+    func stretched(hash: SHA2, start: String) {
+        let password = [UInt8](repeating: 0x61, count: 240)
+        #expect(hex(hash.stretch(password, salt: [1], iterations: 3)).hasPrefix(start))
+    }
+
     /// Test case 2 of RFC 4231.
     @Test("with a key")
     func authentication() {
