@@ -64,7 +64,8 @@ struct DefinitionEmitter {
     private func body(
         _ structure: Structure, in section: Section, isRoot: Bool, _ output: inout Output
     ) {
-        let emitter = MessageEmitter(section: section, structure: structure)
+        let emitter = MessageEmitter(
+            section: section, structure: structure, isHot: definition.isHot)
         emitter.properties(&output)
         output.line()
         emitter.decoder(&output, isRoot: isRoot)

@@ -67,7 +67,7 @@ package struct Generator {
         files.append(TextFile(path: "AllMessages.swift", text: index.messageList()))
         files.append(
             TextFile(path: "Metadata/MetadataRecord.swift", text: index.metadataRecords()))
-        for log in Definition.Log.allCases {
+        for log in Definition.Log.allCases where definitions.contains(where: { $0.log == log }) {
             let folder = log.rawValue.prefix(1).uppercased() + log.rawValue.dropFirst()
             files.append(
                 TextFile(path: "\(folder)/\(folder)Record.swift", text: index.keyedRecords(log)))
@@ -81,6 +81,10 @@ package struct Generator {
 }
 
 extension Definition {
+    fileprivate var log: Log? {
+        if case .keyed(let log, _) = kind { log } else { nil }
+    }
+
     /// What must not occur twice: kind and number.
     fileprivate var numbers: [String] {
         switch kind {

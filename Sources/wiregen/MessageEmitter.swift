@@ -5,6 +5,7 @@
 struct MessageEmitter {
     let section: Section
     let structure: Structure
+    var isHot = false
 
     private var flexible: Versions? {
         guard let first = section.firstFlexible, first <= structure.versions.upperBound else {
@@ -123,7 +124,8 @@ struct MessageEmitter {
         if field.isArray {
             switch field.base {
             case .structure(let name):
-                return "try reader.readArray(of: \(name).self, \(lengths), version: version)"
+                let function = isHot && !field.isOptional ? "readHotArray" : "readArray"
+                return "try reader.\(function)(of: \(name).self, \(lengths), version: version)"
             case .string: return "try reader.readStrings(\(lengths))"
             case .uuid: return "try reader.readUUIDs(\(lengths))"
             default: return "try reader.readIntegers(\(field.elementType).self, \(lengths))"
@@ -188,7 +190,8 @@ struct MessageEmitter {
         if field.isArray {
             switch field.base {
             case .structure:
-                return "\(writer).write(array: \(name), \(lengths), version: version)"
+                let label = isHot && !field.isOptional ? "hotArray" : "array"
+                return "\(writer).write(\(label): \(name), \(lengths), version: version)"
             case .string: return "\(writer).write(strings: \(name), \(lengths))"
             case .uuid: return "\(writer).write(ids: \(name), \(lengths))"
             default: return "\(writer).write(integers: \(name), \(lengths))"

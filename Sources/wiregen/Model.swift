@@ -30,6 +30,8 @@ package struct Definition {
     package var listeners: [String]
     /// Nothing is generated but the name.
     package var isUnused = false
+    /// Its arrays get code of their own.
+    package var isHot = false
     /// Further record types that stand for the same key.
     package var aliases: [Int]
     package var sections: [Section]

@@ -77,6 +77,7 @@ struct Parser {
                 definition.firstFlexible =
                     try versions(line.words[1], outer: definition.versions, line: line).lowerBound
             case ("unused", 0): definition.isUnused = true
+            case ("hot", 0): definition.isHot = true
             case ("listeners", 1...): definition.listeners = values.map(String.init)
             case ("alias", 1):
                 guard let alias = Int(line.words[1]) else {

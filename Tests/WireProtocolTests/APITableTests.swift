@@ -23,6 +23,19 @@ internal import Testing
         }
     }
 
+    @Test("a throttle time that is set through the protocol goes over the wire")
+    func throttleTime() throws {
+        func sent<Response: ResponseMessage>(_: Response.Type) throws -> Response {
+            var response = Response()
+            response.throttleTimeMs = 7
+            return try Response(
+                versionPrefixed: response.versionPrefixed(Response.versions.upperBound))
+        }
+        #expect(try sent(ProduceResponse.self).throttleTimeMs == 7)
+        #expect(try sent(AlterClientQuotasResponse.self).throttleTimeMs == 7)
+        #expect(try sent(SaslHandshakeResponse.self).throttleTimeMs == 0)
+    }
+
     @Test("header versions follow from key and version")
     func headerVersions() {
         #expect(APIKey.produce.requestHeaderVersion(8) == 1)

@@ -25,7 +25,7 @@ package struct ProduceRequest: RequestMessage {
         transactionalId = try reader.readString(nullable: true, compact: compact)
         acks = try reader.readInt16()
         timeoutMs = try reader.readInt32()
-        topicData = try reader.readArray(
+        topicData = try reader.readHotArray(
             of: TopicProduceData.self, compact: compact, version: version)
         if version >= 9 {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -37,7 +37,7 @@ package struct ProduceRequest: RequestMessage {
         writer.write(string: transactionalId, nullable: true, compact: compact)
         writer.write(acks)
         writer.write(timeoutMs)
-        writer.write(array: topicData, compact: compact, version: version)
+        writer.write(hotArray: topicData, compact: compact, version: version)
         if version >= 9 {
             writer.write(taggedFields: unknownTaggedFields)
         }
@@ -59,7 +59,7 @@ package struct ProduceRequest: RequestMessage {
             if version >= 13 {
                 topicId = try reader.readUUID()
             }
-            partitionData = try reader.readArray(
+            partitionData = try reader.readHotArray(
                 of: PartitionProduceData.self, compact: compact, version: version)
             if version >= 9 {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -74,7 +74,7 @@ package struct ProduceRequest: RequestMessage {
             if version >= 13 {
                 writer.write(topicId)
             }
-            writer.write(array: partitionData, compact: compact, version: version)
+            writer.write(hotArray: partitionData, compact: compact, version: version)
             if version >= 9 {
                 writer.write(taggedFields: unknownTaggedFields)
             }
@@ -124,14 +124,14 @@ package struct ProduceResponse: ResponseMessage {
     package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
         try reader.check(version, in: Self.versions)
         let compact = version >= 9
-        responses = try reader.readArray(
+        responses = try reader.readHotArray(
             of: TopicProduceResponse.self, compact: compact, version: version)
         throttleTimeMs = try reader.readInt32()
         if version >= 9 {
             var tags = try TagCursor(&reader)
             while try tags.advance(&reader) {
                 switch tags.tag {
-                case 0 where version >= 10: nodeEndpoints = try reader.readArray(
+                case 0 where version >= 10: nodeEndpoints = try reader.readHotArray(
                     of: NodeEndpoint.self, compact: true, version: version)
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
@@ -141,13 +141,13 @@ package struct ProduceResponse: ResponseMessage {
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         let compact = version >= 9
-        writer.write(array: responses, compact: compact, version: version)
+        writer.write(hotArray: responses, compact: compact, version: version)
         writer.write(throttleTimeMs)
         if version >= 9 {
             var tags = TagWriter(unknownTaggedFields)
             if version >= 10, !nodeEndpoints.isEmpty {
                 var field = ByteWriter(capacity: 64)
-                field.write(array: nodeEndpoints, compact: true, version: version)
+                field.write(hotArray: nodeEndpoints, compact: true, version: version)
                 tags.add(0, field.finish())
             }
             tags.finish(into: &writer)
@@ -176,7 +176,7 @@ package struct ProduceResponse: ResponseMessage {
             if version >= 13 {
                 topicId = try reader.readUUID()
             }
-            partitionResponses = try reader.readArray(
+            partitionResponses = try reader.readHotArray(
                 of: PartitionProduceResponse.self, compact: compact, version: version)
             if version >= 9 {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -191,7 +191,7 @@ package struct ProduceResponse: ResponseMessage {
             if version >= 13 {
                 writer.write(topicId)
             }
-            writer.write(array: partitionResponses, compact: compact, version: version)
+            writer.write(hotArray: partitionResponses, compact: compact, version: version)
             if version >= 9 {
                 writer.write(taggedFields: unknownTaggedFields)
             }
@@ -227,7 +227,7 @@ package struct ProduceResponse: ResponseMessage {
                 logStartOffset = try reader.readInt64()
             }
             if version >= 8 {
-                recordErrors = try reader.readArray(
+                recordErrors = try reader.readHotArray(
                     of: BatchIndexAndErrorMessage.self, compact: compact, version: version)
                 errorMessage = try reader.readString(nullable: true, compact: compact)
             }
@@ -253,7 +253,7 @@ package struct ProduceResponse: ResponseMessage {
                 writer.write(logStartOffset)
             }
             if version >= 8 {
-                writer.write(array: recordErrors, compact: compact, version: version)
+                writer.write(hotArray: recordErrors, compact: compact, version: version)
                 writer.write(string: errorMessage, nullable: true, compact: compact)
             }
             if version >= 9 {

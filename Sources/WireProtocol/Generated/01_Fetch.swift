@@ -41,9 +41,9 @@ package struct FetchRequest: RequestMessage {
             sessionId = try reader.readInt32()
             sessionEpoch = try reader.readInt32()
         }
-        topics = try reader.readArray(of: FetchTopic.self, compact: compact, version: version)
+        topics = try reader.readHotArray(of: FetchTopic.self, compact: compact, version: version)
         if version >= 7 {
-            forgottenTopicsData = try reader.readArray(
+            forgottenTopicsData = try reader.readHotArray(
                 of: ForgottenTopic.self, compact: compact, version: version)
         }
         if version >= 11 {
@@ -75,9 +75,9 @@ package struct FetchRequest: RequestMessage {
             writer.write(sessionId)
             writer.write(sessionEpoch)
         }
-        writer.write(array: topics, compact: compact, version: version)
+        writer.write(hotArray: topics, compact: compact, version: version)
         if version >= 7 {
-            writer.write(array: forgottenTopicsData, compact: compact, version: version)
+            writer.write(hotArray: forgottenTopicsData, compact: compact, version: version)
         }
         if version >= 11 {
             writer.write(string: rackId, compact: compact)
@@ -139,7 +139,7 @@ package struct FetchRequest: RequestMessage {
             if version >= 13 {
                 topicId = try reader.readUUID()
             }
-            partitions = try reader.readArray(
+            partitions = try reader.readHotArray(
                 of: FetchPartition.self, compact: compact, version: version)
             if version >= 12 {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -154,7 +154,7 @@ package struct FetchRequest: RequestMessage {
             if version >= 13 {
                 writer.write(topicId)
             }
-            writer.write(array: partitions, compact: compact, version: version)
+            writer.write(hotArray: partitions, compact: compact, version: version)
             if version >= 12 {
                 writer.write(taggedFields: unknownTaggedFields)
             }
@@ -290,13 +290,13 @@ package struct FetchResponse: ResponseMessage {
             errorCode = try reader.readInt16()
             sessionId = try reader.readInt32()
         }
-        responses = try reader.readArray(
+        responses = try reader.readHotArray(
             of: FetchableTopicResponse.self, compact: compact, version: version)
         if version >= 12 {
             var tags = try TagCursor(&reader)
             while try tags.advance(&reader) {
                 switch tags.tag {
-                case 0 where version >= 16: nodeEndpoints = try reader.readArray(
+                case 0 where version >= 16: nodeEndpoints = try reader.readHotArray(
                     of: NodeEndpoint.self, compact: true, version: version)
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
@@ -311,12 +311,12 @@ package struct FetchResponse: ResponseMessage {
             writer.write(errorCode)
             writer.write(sessionId)
         }
-        writer.write(array: responses, compact: compact, version: version)
+        writer.write(hotArray: responses, compact: compact, version: version)
         if version >= 12 {
             var tags = TagWriter(unknownTaggedFields)
             if version >= 16, !nodeEndpoints.isEmpty {
                 var field = ByteWriter(capacity: 64)
-                field.write(array: nodeEndpoints, compact: true, version: version)
+                field.write(hotArray: nodeEndpoints, compact: true, version: version)
                 tags.add(0, field.finish())
             }
             tags.finish(into: &writer)
@@ -348,7 +348,7 @@ package struct FetchResponse: ResponseMessage {
             if version >= 13 {
                 topicId = try reader.readUUID()
             }
-            partitions = try reader.readArray(
+            partitions = try reader.readHotArray(
                 of: PartitionData.self, compact: compact, version: version)
             if version >= 12 {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -363,7 +363,7 @@ package struct FetchResponse: ResponseMessage {
             if version >= 13 {
                 writer.write(topicId)
             }
-            writer.write(array: partitions, compact: compact, version: version)
+            writer.write(hotArray: partitions, compact: compact, version: version)
             if version >= 12 {
                 writer.write(taggedFields: unknownTaggedFields)
             }

@@ -43,6 +43,8 @@ extension APIKey {
     package static let alterPartitionReassignments = APIKey(rawValue: 45)
     package static let listPartitionReassignments = APIKey(rawValue: 46)
     package static let offsetDelete = APIKey(rawValue: 47)
+    package static let describeClientQuotas = APIKey(rawValue: 48)
+    package static let alterClientQuotas = APIKey(rawValue: 49)
     package static let describeUserScramCredentials = APIKey(rawValue: 50)
     package static let alterUserScramCredentials = APIKey(rawValue: 51)
     package static let vote = APIKey(rawValue: 52)
@@ -78,8 +80,6 @@ extension APIKey {
         39: "RenewDelegationToken",
         40: "ExpireDelegationToken",
         41: "DescribeDelegationToken",
-        48: "DescribeClientQuotas",
-        49: "AlterClientQuotas",
         71: "GetTelemetrySubscriptions",
         72: "PushTelemetry",
         76: "ShareGroupHeartbeat",
@@ -222,6 +222,12 @@ extension APIDescription {
         APIDescription(
             OffsetDeleteRequest.self, name: "OffsetDelete",
             listeners: [.broker]),
+        APIDescription(
+            DescribeClientQuotasRequest.self, name: "DescribeClientQuotas",
+            listeners: [.broker]),
+        APIDescription(
+            AlterClientQuotasRequest.self, name: "AlterClientQuotas",
+            listeners: [.broker, .controller]),
         APIDescription(
             DescribeUserScramCredentialsRequest.self, name: "DescribeUserScramCredentials",
             listeners: [.broker, .controller]),

@@ -41,12 +41,22 @@ extension ByteReader {
         return elements
     }
 
-    mutating func readArray<Element: WireMessage>(
+    /// Compiled once for each type of element.
+    mutating func readHotArray<Element: WireMessage>(
         of _: Element.Type, compact: Bool, version: Int16
     ) throws(DecodeError) -> [Element] {
         try readElements(try readCount(compact: compact), version: version)
     }
 
+    /// Compiled once for all types of element: there are hundreds, and each copy costs build time.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    mutating func readArray<Element: WireMessage>(
+        of type: Element.Type, compact: Bool, version: Int16
+    ) throws(DecodeError) -> [Element] {
+        try readHotArray(of: type, compact: compact, version: version)
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     mutating func readArray<Element: WireMessage>(
         of _: Element.Type, nullable: Bool, compact: Bool, version: Int16
     ) throws(DecodeError) -> [Element]? {

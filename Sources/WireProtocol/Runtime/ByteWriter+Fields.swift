@@ -22,11 +22,19 @@ extension ByteWriter {
 
     // MARK: Arrays
 
-    mutating func write(array: [some WireMessage], compact: Bool, version: Int16) {
+    /// Compiled once for each type of element.
+    mutating func write(hotArray array: [some WireMessage], compact: Bool, version: Int16) {
         write(elementCount: array.count, compact: compact)
         for element in array { element.encode(into: &self, version: version) }
     }
 
+    /// Compiled once for all types of element, like `ByteReader.readArray`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    mutating func write(array: [some WireMessage], compact: Bool, version: Int16) {
+        write(hotArray: array, compact: compact, version: version)
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     mutating func write(
         array: [some WireMessage]?, nullable: Bool, compact: Bool, version: Int16
     ) {

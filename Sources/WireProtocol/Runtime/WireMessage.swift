@@ -31,12 +31,20 @@ package protocol RequestMessage: VersionedMessage {
 
 package protocol ResponseMessage: VersionedMessage {
     static var apiKey: APIKey { get }
+    /// How long a quota makes the client wait. Always 0 in a response without that field.
+    var throttleTimeMs: Int32 { get set }
     /// Shows every error code that goes over the wire in the version, NONE too: that of the whole
     /// and those of the parts, but for codes in tagged fields, which stand beside another.
     func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void)
 }
 
 extension ResponseMessage {
+    /// Of a response without the field.
+    package var throttleTimeMs: Int32 {
+        get { 0 }
+        set {}
+    }
+
     /// Of a response without error codes.
     package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {}
 }
