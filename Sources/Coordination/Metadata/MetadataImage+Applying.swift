@@ -64,7 +64,9 @@ extension MetadataImage {
         case .beginTransaction, .endTransaction, .abortTransaction:
             throw InvalidRecord(.transactionMark)
         case .noOp: break
-        case .zkMigrationState, .accessControlEntry, .removeAccessControlEntry, .clientQuota,
+        case .clientQuota(let quota):
+            if !clientQuotas.apply(quota) { retain(record) }
+        case .zkMigrationState, .accessControlEntry, .removeAccessControlEntry,
             .userScramCredential, .removeUserScramCredential, .delegationToken,
             .removeDelegationToken:
             retain(record)

@@ -37,6 +37,7 @@ extension MetadataImage {
                 try body(.config(record))
             }
         }
+        try clientQuotas.forEachRecord(body)
         try forEachRetained([.clientQuota], body)
         if nextProducerID > ProducerID(0) {
             var record = ProducerIdsRecord()

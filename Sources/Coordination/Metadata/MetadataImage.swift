@@ -6,7 +6,7 @@ package import ApusWireProtocol
 /// A request reads one image from start to end. Images that follow one another share what did not
 /// change, so holding an old one is cheap. Whatever is listed comes in ascending order.
 ///
-/// Nothing acts on client quotas and delegation tokens yet: their records are kept as they are, so that a
+/// Nothing acts on delegation tokens yet: their records are kept as they are, so that a
 /// snapshot has them.
 package struct MetadataImage: Equatable, Sendable {
     /// The last record that went into an image.
@@ -57,6 +57,8 @@ package struct MetadataImage: Equatable, Sendable {
     package internal(set) var nextProducerID = ProducerID(0)
     /// Who may do what.
     package internal(set) var accessRules = AccessRules()
+    /// How much clients may do.
+    package internal(set) var clientQuotas = ClientQuotas()
     /// Records that go into a snapshot as they came.
     var retained = SharedMap<RetainedKey, RetainedRecord>()
 

@@ -88,7 +88,7 @@ extension RetainedKey {
         self.init(kind: .userScramCredential, name: "\(mechanism) \(user)")
     }
 
-    /// One limit of a user, a client or both.
+    /// A quota whose entity or key this release does not know.
     fileprivate init(of quota: ClientQuotaRecord) {
         // A missing name stands for all others. Names hold no zero byte.
         let parts = quota.entity.map { "\($0.entityType)\0\($0.entityName.map { "=\($0)" } ?? "")" }
