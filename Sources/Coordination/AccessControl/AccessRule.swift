@@ -82,16 +82,35 @@ package struct AccessRule: Hashable, Sendable {
     package let pattern: AccessPattern
     /// `User:*` for everybody.
     package let principal: Principal
-    /// An address; `*` for all.
+    /// An address or a range of addresses; `*` for all.
     package let host: String
+    /// `host`, if it is a range.
+    let range: AddressRange?
     package let operation: AccessOperation
     package let permission: Permission
 
     package static let anyHost = "*"
 
+    init(
+        pattern: AccessPattern, principal: Principal, host: String, operation: AccessOperation,
+        permission: Permission
+    ) {
+        self.pattern = pattern
+        self.principal = principal
+        self.host = NumericAddress.canonical(host) ?? host
+        range = AddressRange(host)
+        self.operation = operation
+        self.permission = permission
+    }
+
+    private func applies(to client: ClientHost) -> Bool {
+        if let range, let address = client.address { return range.contains(address) }
+        return host == Self.anyHost || host == client.text
+    }
+
     /// Whether it speaks of this wish, as a rule for whoever has it.
-    func concerns(_ wish: AccessOperation, from host: String) -> Bool {
-        guard self.host == Self.anyHost || self.host == host else { return false }
+    func concerns(_ wish: AccessOperation, from host: ClientHost) -> Bool {
+        guard applies(to: host) else { return false }
         if operation == .all || operation == wish { return true }
         return permission == .allow && wish.impliedBy.contains(operation)
     }
@@ -110,7 +129,7 @@ extension AccessRule {
         else { return nil }
         self.init(
             pattern: AccessPattern(type: type, kind: kind, name: record.resourceName),
-            principal: principal, host: NumericAddress.canonical(record.host) ?? record.host,
+            principal: principal, host: record.host,
             operation: operation, permission: permission)
     }
 

@@ -6,31 +6,63 @@ internal import ApusWireProtocol
 /// Names are the same here where they are for the tables of groups and topics: by their characters, not by their
 /// bytes. Else another spelling would be a way around a denial.
 package struct AccessRules: Equatable, Sendable {
-    private struct Entry: Equatable, Sendable {
-        let id: UUID128
-        let rule: AccessRule
-    }
+    package typealias Entry = (id: UUID128, rule: AccessRule)
+    /// The rules of one pattern. No value is empty.
+    private typealias ByPrincipal = [Principal: [UUID128: AccessRule]]
 
-    private var byPattern = SharedMap<AccessPattern, [Principal: [Entry]]>()
-    private var patterns = SharedMap<UUID128, AccessPattern>()
+    private var byPattern = SharedMap<AccessPattern, ByPrincipal>()
+    private var byID = SharedMap<UUID128, AccessRule>()
+    /// How many rules have a range of addresses.
+    private var rangeCount = 0
     /// How long prefixes are, and how many patterns have that length: only these are looked for.
     private var prefixLengths: [Int: Int] = [:]
     /// Prefixes that are not ASCII: names that begin so may have other bytes.
     private var foreignPrefixes = 0
 
     package var isEmpty: Bool { byPattern.isEmpty }
+    var hasRanges: Bool { rangeCount > 0 }
 
     /// Ascending by pattern, then by whom they are for.
-    package var all: [(id: UUID128, rule: AccessRule)] {
-        byPattern.values.flatMap { rules in
-            rules.sorted { $0.key.description < $1.key.description }.flatMap(\.value)
-                .map { ($0.id, $0.rule) }
+    package var all: [Entry] { Self.sorted(zip(byID.keys, byID.values).map { ($0, $1) }) }
+
+    static func sorted(_ entries: [Entry]) -> [Entry] {
+        func order(_ entry: Entry) -> (AccessPattern, String, String, Int8, UUID128) {
+            let rule = entry.rule
+            return (rule.pattern, rule.principal.name, rule.host, rule.operation.rawValue, entry.id)
         }
+        return entries.sorted { order($0) < order($1) }
+    }
+
+    /// The rules that match, in the order of `all`.
+    package func matching(_ filter: AccessRuleFilter) -> [Entry] {
+        var work = 0
+        return Self.sorted(matching(filter, work: &work))
+    }
+
+    /// The rules that match, in no order. Exact names of resource and principal are looked up.
+    ///
+    /// - Parameter work: grows by the patterns and rules that were looked at.
+    func matching(_ filter: AccessRuleFilter, work: inout Int) -> [Entry] {
+        var found: [Entry] = []
+        let principal = filter.principal.flatMap { Principal($0) }
+        for pattern in filter.exactPatterns ?? Array(byPattern.keys) {
+            work += 1
+            guard filter.matches(pattern), let rules = byPattern[pattern] else { continue }
+            for own in principal.map({ [rules[$0] ?? [:]] }) ?? Array(rules.values) {
+                work += own.count
+                for (id, rule) in own where filter.matches(rule) { found.append((id, rule)) }
+            }
+        }
+        return found
+    }
+
+    func rules(of principal: Principal, for pattern: AccessPattern) -> some Sequence<AccessRule> {
+        (byPattern[pattern]?[principal] ?? [:]).values
     }
 
     /// Gives `body` the rules of each pattern that has the resource, until it returns false.
     private func forEachPattern(
-        with resource: AccessResource, _ body: ([Principal: [Entry]]) -> Bool
+        with resource: AccessResource, _ body: (ByPrincipal) -> Bool
     ) {
         func visit(_ kind: AccessPattern.Kind, _ name: String) -> Bool {
             byPattern[AccessPattern(type: resource.type, kind: kind, name: name)].map(body) ?? true
@@ -55,15 +87,15 @@ package struct AccessRules: Equatable, Sendable {
 
     /// What the rules say; nil where none is for the resource at all. Who is denied is, whatever else allows.
     func verdict(
-        on wish: AccessOperation, of principal: Principal, from host: String,
+        on wish: AccessOperation, of principal: Principal, from host: ClientHost,
         for resource: AccessResource
     ) -> Bool? {
         var verdict: Bool?
         forEachPattern(with: resource) { rules in
             verdict = verdict ?? false
             for who in [principal, AccessRule.everybody] {
-                for entry in rules[who] ?? [] where entry.rule.concerns(wish, from: host) {
-                    verdict = entry.rule.permission == .allow
+                for (_, rule) in rules[who] ?? [:] where rule.concerns(wish, from: host) {
+                    verdict = rule.permission == .allow
                     if verdict == false { return false }
                 }
             }
@@ -74,11 +106,11 @@ package struct AccessRules: Equatable, Sendable {
 
     /// The rules for a type of resource that speak of somebody's wish.
     private func rules(
-        on wish: AccessOperation, of principal: Principal, from host: String,
+        on wish: AccessOperation, of principal: Principal, from host: ClientHost,
         for type: AccessResourceType
     ) -> [AccessRule] {
         byPattern.values.flatMap { rules in
-            [principal, AccessRule.everybody].flatMap { rules[$0] ?? [] }.map(\.rule).filter {
+            [principal, AccessRule.everybody].flatMap { (rules[$0] ?? [:]).values }.filter {
                 $0.pattern.type == type && $0.concerns(wish, from: host)
             }
         }
@@ -87,7 +119,7 @@ package struct AccessRules: Equatable, Sendable {
     /// Whether there may be a resource of the type with which it is allowed: by a rule that no denial takes
     /// back, or where `allowsWithoutRules`, unless all is denied.
     func allowsSomewhere(
-        _ wish: AccessOperation, of principal: Principal, from host: String,
+        _ wish: AccessOperation, of principal: Principal, from host: ClientHost,
         with type: AccessResourceType, allowsWithoutRules: Bool
     ) -> Bool {
         let rules = rules(on: wish, of: principal, from: host, for: type)
@@ -105,7 +137,7 @@ package struct AccessRules: Equatable, Sendable {
 
     /// Whether it is allowed with each resource of the type that there is, and will be.
     func allowsEverywhere(
-        _ wish: AccessOperation, of principal: Principal, from host: String,
+        _ wish: AccessOperation, of principal: Principal, from host: ClientHost,
         with type: AccessResourceType
     ) -> Bool {
         let rules = rules(on: wish, of: principal, from: host, for: type)
@@ -116,21 +148,24 @@ package struct AccessRules: Equatable, Sendable {
 
     mutating func add(_ rule: AccessRule, id: UUID128) {
         remove(id)
-        patterns[id] = rule.pattern
-        let entry = Entry(id: id, rule: rule)
+        byID[id] = rule
+        if rule.range != nil { rangeCount += 1 }
         let isKnown: Void? = byPattern.update(rule.pattern) {
-            $0[rule.principal, default: []].append(entry)
+            $0[rule.principal, default: [:]][id] = rule
         }
         if isKnown != nil { return }
-        byPattern[rule.pattern] = [rule.principal: [entry]]
+        byPattern[rule.pattern] = [rule.principal: [id: rule]]
         countPrefix(rule.pattern, 1)
     }
 
     mutating func remove(_ id: UUID128) {
-        guard let pattern = patterns[id] else { return }
-        patterns[id] = nil
+        guard let rule = byID[id] else { return }
+        byID[id] = nil
+        if rule.range != nil { rangeCount -= 1 }
+        let pattern = rule.pattern
         byPattern.update(pattern) { rules in
-            rules = rules.mapValues { $0.filter { $0.id != id } }.filter { !$0.value.isEmpty }
+            rules[rule.principal]?[id] = nil
+            if rules[rule.principal]?.isEmpty == true { rules[rule.principal] = nil }
         }
         guard byPattern[pattern]?.isEmpty == true else { return }
         byPattern[pattern] = nil
@@ -159,7 +194,8 @@ package struct AccessPolicy: Equatable, Sendable {
 /// Who somebody is and what the rules say, for one request.
 package struct Access: Sendable {
     package let principal: Principal
-    package let host: String
+    package var host: String { client.text }
+    private let client: ClientHost
     package let image: MetadataImage
     private let policy: AccessPolicy
 
@@ -167,14 +203,14 @@ package struct Access: Sendable {
         of principal: Principal, from host: String, by policy: AccessPolicy, in image: MetadataImage
     ) {
         self.principal = principal
-        self.host = host
+        client = ClientHost(host, for: image.accessRules)
         self.policy = policy
         self.image = image
     }
 
     package func allows(_ wish: AccessOperation, _ resource: AccessResource) -> Bool {
         if policy.superUsers.contains(principal) { return true }
-        return image.accessRules.verdict(on: wish, of: principal, from: host, for: resource)
+        return image.accessRules.verdict(on: wish, of: principal, from: client, for: resource)
             ?? policy.allowsWithoutRules
     }
 
@@ -182,14 +218,14 @@ package struct Access: Sendable {
     package func allowsSomewhere(_ wish: AccessOperation, with type: AccessResourceType) -> Bool {
         policy.superUsers.contains(principal)
             || image.accessRules.allowsSomewhere(
-                wish, of: principal, from: host, with: type,
+                wish, of: principal, from: client, with: type,
                 allowsWithoutRules: policy.allowsWithoutRules)
     }
 
     /// Whether it is allowed with all resources of the type, also with those that come later.
     package func allowsEverywhere(_ wish: AccessOperation, with type: AccessResourceType) -> Bool {
         policy.superUsers.contains(principal)
-            || image.accessRules.allowsEverywhere(wish, of: principal, from: host, with: type)
+            || image.accessRules.allowsEverywhere(wish, of: principal, from: client, with: type)
     }
 
     /// A bit for each of `operations` that is allowed, as Kafka numbers them (KIP-430).

@@ -2,11 +2,16 @@ import ApusPrimitives
 package import ApusWireProtocol
 
 extension ControllerMachine {
+    /// DeleteAcls starts no further filter after it has looked at this many patterns and rules.
+    private static let filterWorkLimit = 50_000
+
     /// CreateAcls. A rule that is there already is made no second time.
     package func createAcls(
         _ request: CreateAclsRequest, _ context: DecisionContext
     ) -> Decision<CreateAclsResponse> {
-        var known = Set(image.accessRules.all.map(\.rule))
+        // Only the rules of the patterns and principals that the request names.
+        var known: Set<AccessRule> = []
+        var loaded: [AccessPattern: Set<Principal>] = [:]
         var (response, records) = (CreateAclsResponse(), [MetadataRecord]())
         for creation in request.creations {
             var result = CreateAclsResponse.AclCreationResult()
@@ -15,6 +20,9 @@ extension ControllerMachine {
                 guard records.count < Self.recordLimit else {
                     throw Refusal(
                         .policyViolation, "\(Self.recordLimit) rules are the most at once.")
+                }
+                if loaded[rule.pattern, default: []].insert(rule.principal).inserted {
+                    known.formUnion(image.accessRules.rules(of: rule.principal, for: rule.pattern))
                 }
                 if known.insert(rule).inserted {
                     records.append(.accessControlEntry(rule.record(id: .random(context.random))))
@@ -28,15 +36,29 @@ extension ControllerMachine {
     }
 
     /// DeleteAcls: each filter takes away the rules that match it and that none before it has taken.
+    /// A filter that is refused removes nothing.
     package func deleteAcls(_ request: DeleteAclsRequest) -> Decision<DeleteAclsResponse> {
         var (response, records) = (DeleteAclsResponse(), [MetadataRecord]())
         var taken: Set<UUID128> = []
+        var work = 0
         for asked in request.filters {
             var result = DeleteAclsResponse.DeleteAclsFilterResult()
             do throws(Refusal) {
-                let filter = try AccessRuleFilter(asked)
-                for (id, rule) in image.accessRules.all
-                where filter.matches(rule) && taken.insert(id).inserted {
+                guard work < Self.filterWorkLimit else {
+                    throw Refusal(
+                        .policyViolation,
+                        "The filters before this one searched too many rules. Send it again.")
+                }
+                let found = image.accessRules.matching(try AccessRuleFilter(asked), work: &work)
+                    .filter { !taken.contains($0.id) }
+                guard records.count + found.count <= Self.recordLimit else {
+                    throw Refusal(
+                        .invalidRequest,
+                        "One request removes at most \(Self.recordLimit) rules, not "
+                            + "\(records.count + found.count). Use narrower filters.")
+                }
+                for (id, rule) in AccessRules.sorted(found) {
+                    taken.insert(id)
                     var removal = RemoveAccessControlEntryRecord()
                     removal.id = id
                     records.append(.removeAccessControlEntry(removal))
@@ -73,11 +95,13 @@ extension AccessRule {
         guard let principal = Principal(creation.principal),
             creation.principal.utf8.count <= MetadataLogCodec.stringLimit
         else { throw refused("'\(creation.principal)' is not of the form User:name.") }
-        let host =
-            creation.host == Self.anyHost ? creation.host : NumericAddress.canonical(creation.host)
-        guard let host else {
+        let host = creation.host
+        guard
+            host == Self.anyHost || NumericAddress.canonical(host) != nil
+                || AddressRange(host) != nil
+        else {
             throw refused(
-                "A rule is for one numeric address, or for all: *. Ranges are not there yet.")
+                "A host is a numeric address, a range like 10.0.0.0/8, or *; not '\(host)'.")
         }
         guard let operation = AccessOperation(rawValue: creation.operation) else {
             throw refused("There is no operation \(creation.operation).")
@@ -101,7 +125,7 @@ package struct AccessRuleFilter: Sendable {
     private let type: AccessResourceType?
     private let name: String?
     private let pattern: Pattern
-    private let principal: String?
+    let principal: String?
     private let host: String?
     private let operation: AccessOperation?
     private let permission: AccessRule.Permission?
@@ -134,7 +158,7 @@ package struct AccessRuleFilter: Sendable {
         }
         self.name = name
         self.principal = principal
-        self.host = host
+        self.host = host.map { NumericAddress.canonical($0) ?? $0 }
     }
 
     fileprivate init(_ filter: DeleteAclsRequest.DeleteAclsFilter) throws(Refusal) {
@@ -144,15 +168,31 @@ package struct AccessRuleFilter: Sendable {
             host: filter.hostFilter, operation: filter.operation, permission: filter.permissionType)
     }
 
+    /// The only patterns that can match; nil if all have to be searched.
+    var exactPatterns: [AccessPattern]? {
+        guard let name else { return nil }
+        let kinds: [AccessPattern.Kind]
+        switch pattern {
+        case .match: return nil
+        case .any: kinds = [.literal, .prefixed]
+        case .exactly(let kind): kinds = [kind]
+        }
+        return (type.map { [$0] } ?? AccessResourceType.allCases).flatMap { type in
+            kinds.map { AccessPattern(type: type, kind: $0, name: name) }
+        }
+    }
+
+    func matches(_ other: AccessPattern) -> Bool {
+        guard type == nil || other.type == type else { return false }
+        return switch pattern {
+        case .any: name == nil || other.name == name
+        case .match: name.map { other.matches($0) } ?? true
+        case .exactly(let kind): other.kind == kind && (name == nil || other.name == name)
+        }
+    }
+
     package func matches(_ rule: AccessRule) -> Bool {
-        let isNamed =
-            switch pattern {
-            case .any: name == nil || rule.pattern.name == name
-            case .match: name.map { rule.pattern.matches($0) } ?? true
-            case .exactly(let kind):
-                rule.pattern.kind == kind && (name == nil || rule.pattern.name == name)
-            }
-        return isNamed && (type == nil || rule.pattern.type == type)
+        matches(rule.pattern)
             && (principal == nil || rule.principal.description == principal)
             && (host == nil || rule.host == host)
             && (operation == nil || rule.operation == operation)
