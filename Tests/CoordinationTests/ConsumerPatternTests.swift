@@ -93,7 +93,8 @@ struct ConsumerPatternTests {
         "a pattern has bounds on its size and depth",
         arguments: [
             "(a{1000}){1000}", "((){1000}){1000}", String(repeating: "a", count: 3_000),
-            String(repeating: "(", count: 5_000) + String(repeating: ")", count: 5_000),
+            String(repeating: "(", count: 1_000) + String(repeating: ")", count: 1_000),
+            "[" + String(repeating: "a", count: 4_000) + "]",
         ])
     func tooLarge(pattern: String) {
         #expect(throws: TopicPatternError.self) { try TopicPattern(pattern) }
@@ -114,20 +115,5 @@ struct ConsumerPatternTests {
             #expect(error.position == 4)
             #expect("\(error)" == "'(?=' is not supported at position 4")
         }
-    }
-
-    @Test("a pattern that takes seconds for all names is given up; usual ones are not")
-    func expensive() throws {
-        let names = (0..<2000).map { "\($0)" + String(repeating: "a", count: 240) }
-        #expect(try TopicPattern("(.?){600}").filter(names) == nil)
-        #expect(try TopicPattern(".*a.*[0-9]?a").filter(names)?.count == names.count)
-        #expect(try TopicPattern("(orders|payments|.*-a+)[.-]v?\\d+").filter(names) == [])
-    }
-
-    @Test("a list is filtered in its own order")
-    func filtering() throws {
-        let names = ["b1", "a2", "a1", "c"]
-        let pattern = try TopicPattern("[ab]\\d")
-        #expect(pattern.filter(names) == ["b1", "a2", "a1"])
     }
 }

@@ -9,6 +9,8 @@ package enum GroupTimer: Hashable, Sendable {
     case rebalance(group: String)
     /// Offsets that have outlived their retention go.
     case offsetExpiry
+    /// The search for the topics of a pattern goes on.
+    case patternSearch
 }
 
 package typealias GroupEffect = ShardEffect<GroupAppend, GroupAnswer, GroupTimer, Never>

@@ -90,7 +90,8 @@ extension GroupShard {
 
     func context(of group: String, _ step: borrowing GroupStep) -> ConsumerContext {
         ConsumerContext(
-            cluster: cluster, settings: step.consumerSettings(of: group), now: step.now)
+            cluster: cluster, settings: step.consumerSettings(of: group), now: step.now,
+            searchResults: searches.results, isMemoryUsedUp: step.isMemoryUsedUp)
     }
 
     /// Logs a decision, or carries it out at once where there is nothing to log.
@@ -122,6 +123,7 @@ extension GroupShard {
     mutating func carryOut(_ change: ConsumerGroupChange, _ step: inout GroupStep) {
         if let (ticket, answer) = change.answer { step.answer(ticket, answer) }
         withConsumer(change.group) { $0.follow(change.followUp, &step) }
+        if let check = change.followUp.check { searches.request(check.searches, &step) }
         if !change.followUp.gone.isEmpty { downgradeIfClassic(change.group, &step) }
     }
 

@@ -41,6 +41,7 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     }
     private(set) var topics: TopicHistory
     var expiry = OffsetExpiry()
+    var searches = PatternSearches()
     /// The offset after the last record replayed.
     private var logEnd = Offset.zero
     package private(set) var isActive = false
@@ -250,6 +251,7 @@ extension GroupShard {
         case .rebalance(let group):
             withClassic(group) { $0.rebalanceTimerFired(&step) }
         case .offsetExpiry: expireOffsets(&step)
+        case .patternSearch: searches.timerFired(in: cluster, &step)
         }
         return step.effects
     }

@@ -14,9 +14,9 @@ extension ConsumerGroup {
         var draft = ConsumerDraft(image)
         let member = try admit(request, &draft)
         let profile = member.profile.updated(by: request, from: client)
-        let pattern = profile.subscription.pattern
-        if let pattern, pattern != member.profile.subscription.pattern {
-            try checkPattern(pattern, context.cluster)
+        if let pattern = profile.subscription.pattern {
+            try checkPattern(
+                pattern, isNew: pattern != member.profile.subscription.pattern, context)
         }
         let change = ConsumerChange(
             member: member.id, profile: profile, owned: request.ownedPartitions)
@@ -56,19 +56,6 @@ extension ConsumerGroup {
                 .groupMaxSizeReached,
                 "The consumer group has reached its maximum capacity of "
                     + "\(context.settings.maximumSize) members.")
-        }
-    }
-
-    private func checkPattern(_ text: String, _ cluster: MetadataImage) throws(Refusal) {
-        do throws(TopicPatternError) {
-            _ = try TopicPattern(text)
-            if image.patterns[text] == nil, Self.topics(matching: text, in: cluster) == nil {
-                throw TopicPatternError("it takes too long to compare it with all topics")
-            }
-        } catch {
-            throw Refusal(
-                .invalidRegularExpression,
-                "SubscribedTopicRegex `\(text)` is not a valid regular expression: \(error).")
         }
     }
 }

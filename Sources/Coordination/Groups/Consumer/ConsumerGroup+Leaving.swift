@@ -42,10 +42,7 @@ extension ConsumerGroup {
     func removal(of members: [String]) -> [GroupRecord] {
         var draft = ConsumerDraft(image)
         for member in members { draft.write(image.tombstones(of: member)) }
-        let used = draft.image.usedPatterns
-        for pattern in image.patterns.keys.sorted() where !used.contains(pattern) {
-            draft.write(.consumerGroup(id, pattern: pattern, resolved: nil))
-        }
+        draft.forgetUnusedPatterns()
         draft.writeLast(.consumerGroup(id, epoch: image.epoch.next))
         return draft.records
     }

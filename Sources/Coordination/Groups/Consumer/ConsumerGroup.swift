@@ -23,12 +23,9 @@ internal import ApusWireProtocol
 struct ConsumerGroup: Sendable {
     private(set) var image: ConsumerGroupImage
     var deadlines: [String: MemberDeadlines] = [:]
-    /// The last change of the cluster's topics that `image.topics` was compared with, and the last
-    /// one that the patterns were.
+    /// The last change of the cluster's topics that `image.topics` was compared with.
     private(set) var seenTopics: Offset?
-    private(set) var matchedTopics: Offset?
-    /// When patterns were last matched.
-    private(set) var patternsMatched: MonotonicTime?
+    private(set) var patternStates: [String: PatternState] = [:]
     /// When the target was made; nil: before this coordinator.
     var assignedAt: MonotonicTime?
 
@@ -43,8 +40,7 @@ struct ConsumerGroup: Sendable {
 
     mutating func note(_ check: ConsumerTopicCheck) {
         seenTopics = check.topics
-        if check.isForPatterns { matchedTopics = check.topics }
-        patternsMatched = check.patternsMatched ?? patternsMatched
+        patternStates = check.patterns
     }
 }
 
@@ -53,6 +49,8 @@ struct ConsumerContext {
     let cluster: MetadataImage
     let settings: ConsumerGroupSettings
     let now: ShardTime
+    let searchResults: [String: PatternSearches.Result]
+    let isMemoryUsedUp: Bool
 }
 
 /// An answer, the records that must be in the log before it, and what follows once they are.
@@ -82,10 +80,9 @@ struct ConsumerFollowUp: Sendable {
 struct ConsumerTopicCheck: Sendable {
     /// The last change of topics that it saw.
     let topics: Offset
-    /// Whether that holds for the patterns, too; they may have to wait.
-    let isForPatterns: Bool
-    /// When patterns were matched, if they were.
-    let patternsMatched: MonotonicTime?
+    var patterns: [String: PatternState] = [:]
+    /// The patterns that the shard is to search for.
+    var searches: [String] = []
 }
 
 /// A decision in the making: the group as it will be when the records so far are replayed.

@@ -16,7 +16,7 @@ struct ConsumerGroupImage: Equatable, Sendable {
     struct ResolvedPattern: Equatable, Sendable {
         /// Ascending.
         let topics: [String]
-        /// The last record that was in the cluster's metadata then.
+        /// A record of the cluster's metadata as of which they matched.
         let version: Offset
         let time: Timestamp
     }

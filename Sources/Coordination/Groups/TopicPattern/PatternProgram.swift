@@ -100,6 +100,10 @@ struct PatternProgram: Sendable {
 /// Runs a program over texts, all of its threads in step. Keeps its memory from one to the next.
 struct PatternRun {
     private let program: PatternProgram
+    private var text: [UInt8] = []
+    private var position = 0
+    /// Whether the text before `position` matches.
+    private var isAccepted = false
     /// The places that wait for the next character.
     private var waiting: [Int] = []
     private var next: [Int] = []
@@ -115,32 +119,38 @@ struct PatternRun {
         reached = Array(repeating: 0, count: program.instructions.count)
     }
 
-    /// Whether the whole text matches.
-    mutating func accepts(_ text: [UInt8]) -> Bool {
+    /// Starts on another text.
+    mutating func begin(_ name: String) {
+        text.removeAll(keepingCapacity: true)
+        text.append(contentsOf: name.utf8)
         next.removeAll(keepingCapacity: true)
+        (position, isAccepted) = (0, false)
         step += 1
-        var accepted = follow(0, in: text, at: 0)
-        for (position, byte) in text.enumerated() {
-            swap(&waiting, &next)
-            next.removeAll(keepingCapacity: true)
-            step += 1
-            accepted = false
-            steps += waiting.count
-            for place in waiting {
-                if case .take(let set) = program.instructions[place], set.contains(byte),
-                    follow(place + 1, in: text, at: position + 1)
-                {
-                    accepted = true
-                }
-            }
-            if next.isEmpty && !accepted { return false }
-        }
-        return accepted
+        follow(0)
     }
 
-    /// Goes from an instruction as far as no character is needed; true when that reaches the end.
-    private mutating func follow(_ start: Int, in text: [UInt8], at position: Int) -> Bool {
-        var accepted = false
+    /// Whether the whole text matches; nil if `steps` reaches the limit before that is known.
+    mutating func resume(until limit: Int) -> Bool? {
+        while position < text.count {
+            if next.isEmpty { return false }
+            if steps >= limit { return nil }
+            let byte = text[position]
+            swap(&waiting, &next)
+            next.removeAll(keepingCapacity: true)
+            (position, isAccepted) = (position + 1, false)
+            step += 1
+            steps += waiting.count
+            for place in waiting {
+                if case .take(let set) = program.instructions[place], set.contains(byte) {
+                    follow(place + 1)
+                }
+            }
+        }
+        return isAccepted
+    }
+
+    /// Goes from an instruction as far as no character is needed.
+    private mutating func follow(_ start: Int) {
         pending.append(start)
         while let place = pending.popLast() {
             steps += 1
@@ -154,9 +164,8 @@ struct PatternRun {
             case .fork(let first, let second):
                 pending.append(second)
                 pending.append(first)
-            case .accept: accepted = true
+            case .accept: isAccepted = true
             }
         }
-        return accepted
     }
 }

@@ -61,9 +61,8 @@ struct ASCIISet: Equatable, Sendable {
     init(_ range: ClosedRange<UInt32>) {
         bits = 0
         guard range.lowerBound < 128 else { return }
-        for character in range.lowerBound...min(range.upperBound, 127) {
-            bits |= 1 << UInt128(character)
-        }
+        bits =
+            (UInt128.max << range.lowerBound) & (UInt128.max >> (127 - min(range.upperBound, 127)))
     }
 
     private init(_ range: ClosedRange<Unicode.Scalar>) {

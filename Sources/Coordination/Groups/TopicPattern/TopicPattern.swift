@@ -5,16 +5,21 @@
 /// refused too. A name matches when the whole of it does.
 ///
 /// Matching takes time proportional to the name's length times the pattern's size, which is at most
-/// `sizeLimit` steps, whatever the pattern. For many names that may still be seconds, so `filter` gives up a
-/// pattern that takes far more than usual ones do.
+/// `sizeLimit` steps, whatever the pattern. For many names that may still be seconds, so `PatternSearch`
+/// works in slices.
 package struct TopicPattern: Sendable {
     /// The most instructions that a pattern may become. Repetitions multiply: `a{1000}` is 1,000.
     package static let sizeLimit = 2_000
+    /// The most bytes of its text, which is read in one step.
+    private static let lengthLimit = 4_000
 
-    private let program: PatternProgram
+    let program: PatternProgram
 
     /// Reads the pattern; throws for syntax that is wrong or not supported, and for its size.
     package init(_ source: String) throws(TopicPatternError) {
+        guard source.utf8.count <= Self.lengthLimit else {
+            throw TopicPatternError("the pattern is too long: more than \(Self.lengthLimit) bytes")
+        }
         var parser = PatternParser(source)
         let syntax = try parser.parse()
         program = try PatternProgram(syntax, sizeLimit: Self.sizeLimit)
@@ -22,24 +27,8 @@ package struct TopicPattern: Sendable {
 
     package func matches(_ name: String) -> Bool {
         var run = PatternRun(of: program)
-        return run.accepts(Array(name.utf8))
-    }
-
-    /// Steps that all names together may take, and more for each byte of theirs. `.*a.*` takes up to six a
-    /// byte.
-    private static let (freeSteps, stepsAByte) = (1_000_000, 16)
-
-    /// The names that match, in the order in which they came; nil where finding out takes too long.
-    package func filter(_ names: some Sequence<String>) -> [String]? {
-        var run = PatternRun(of: program)
-        var found: [String] = []
-        var allowed = Self.freeSteps
-        for name in names {
-            if run.accepts(Array(name.utf8)) { found.append(name) }
-            allowed += name.utf8.count * Self.stepsAByte
-            if run.steps > allowed { return nil }
-        }
-        return found
+        run.begin(name)
+        return run.resume(until: .max) == true
     }
 }
 
