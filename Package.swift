@@ -81,7 +81,11 @@ let package = Package(
             ]),
 
         module(
-            "Client", ["ApusWireProtocol", "ApusNetworking", "ApusRecordFormat", "ApusPrimitives"]),
+            "Client",
+            [
+                "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
+                "ApusPrimitives",
+            ]),
 
         executable("brokerd", ["ApusServer"]),
         executable("controllerd", ["ApusServer"]),
@@ -89,7 +93,8 @@ let package = Package(
         executable(
             "apus",
             [
-                "ApusClient", "LogCore", "ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives",
+                "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
+                "ApusPrimitives",
             ]),
         executable(
             "ApusSimulate",
@@ -152,7 +157,8 @@ let package = Package(
         tests(
             "ApusTests",
             [
-                "apus", "ApusBrokerHarness", "ApusClient", "ApusWireProtocol", "LogCore",
+                "apus", "ApusBrokerHarness", "ApusClient", "ApusSecurity", "ApusWireProtocol",
+                "LogCore",
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("TidyTests", []),

@@ -7,14 +7,20 @@ import Testing
 
 /// What `body` does with a cluster that begins at `endpoint`; closed afterwards.
 func withCluster<Result>(
-    _ endpoint: Endpoint, _ body: (Cluster) async throws -> Result
+    _ endpoint: Endpoint, settings: [String: String] = [:],
+    clock: any ApusPrimitives.Clock = PosixClock(), _ body: (Cluster) async throws -> Result
 ) async throws -> Result {
     let servers = try #require(BootstrapServers(endpoint.description))
     var configuration = ClusterConfiguration(servers: servers)
     // Other tests may keep all threads busy for long.
     configuration.timeoutMilliseconds = 600_000
     configuration.patienceMilliseconds = 100
-    let cluster = try Cluster(configuration, world: .posix(log: Mute()))
+    let real = World.posix(log: Mute())
+    try configuration.apply(settings, files: real.files)
+    let world = World(
+        clock: clock, random: real.random, files: real.files, background: real.background,
+        log: real.log)
+    let cluster = try Cluster(configuration, world: world)
     do {
         let result = try await body(cluster)
         await cluster.close()

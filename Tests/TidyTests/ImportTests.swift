@@ -16,14 +16,14 @@ struct ImportTests {
             "Coordination", "Replication", "Security", "LogCore", "WireProtocol", "Networking",
             "RecordFormat", "Primitives",
         ],
-        "Client": ["WireProtocol", "Networking", "RecordFormat", "Primitives"],
+        "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Primitives"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations",
         ],
         "brokerd": ["Server"],
         "controllerd": ["Server"],
-        "apus": ["Client", "LogCore", "WireProtocol", "RecordFormat", "Primitives"],
+        "apus": ["Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Primitives"],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives",

@@ -8,6 +8,17 @@ package struct BootstrapServers: Sendable, Equatable {
     /// At least one, in the order given.
     package let endpoints: [Endpoint]
 
+    /// A broker on this machine.
+    package static let local = BootstrapServers(
+        only: Endpoint(host: "127.0.0.1", port: defaultPort))
+
+    private init(only endpoint: Endpoint) { endpoints = [endpoint] }
+
+    /// Whether every address of `other` is one of these.
+    package func includes(_ other: BootstrapServers) -> Bool {
+        other.endpoints.allSatisfy(endpoints.contains)
+    }
+
     /// nil where the text is not a list of addresses. The port may be left out; IPv6 addresses stand
     /// in brackets.
     package init?(_ text: String) {

@@ -9,23 +9,34 @@ struct BrokerConnection: Sendable {
     private let clock: any Clock
     /// The longest wait for an answer.
     private let requestMilliseconds: Int64
+    /// Shortly before its login's session ends.
+    private var replaceAt: MonotonicTime?
 
     var address: String { channel.address }
-    var isClosed: Bool { channel.isClosed }
+    /// Whether further requests may be given to it.
+    var isUsable: Bool { !channel.isClosed && replaceAt.map { clock.monotonic() < $0 } ?? true }
+    /// Whether the broker has answered more than ApiVersions.
+    var hasServed: Bool { channel.hasServed }
 
-    /// Connects and asks the broker for its APIs and their versions (KIP-35, KIP-511).
+    /// Connects, asks the broker for its APIs and their versions (KIP-35, KIP-511), and logs in.
     static func open(
         to endpoint: Endpoint, _ configuration: ClusterConfiguration, network: any Network,
-        loop: any EventLoop, clock: any Clock, timeoutMilliseconds: Int64
+        loop: any EventLoop, world: World, timeoutMilliseconds: Int64
     ) async throws -> BrokerConnection {
         let channel = try await RequestChannel.open(
-            to: endpoint, clientID: configuration.clientID, network: network, loop: loop,
+            to: endpoint, clientID: configuration.clientID, tls: configuration.tls,
+            network: network, loop: loop,
             timeoutMilliseconds: timeoutMilliseconds)
         do {
             let versions = try await negotiate(channel, timeoutMilliseconds)
-            return BrokerConnection(
-                channel: channel, versions: versions, clock: clock,
+            var connection = BrokerConnection(
+                channel: channel, versions: versions, clock: world.clock,
                 requestMilliseconds: configuration.requestMilliseconds)
+            if let credentials = configuration.credentials {
+                connection.replaceAt = try await connection.logIn(
+                    credentials, world, timeout: timeoutMilliseconds)
+            }
+            return connection
         } catch {
             channel.close()
             throw error
@@ -112,12 +123,17 @@ struct BrokerConnection: Sendable {
         patience: Int64 = 0
     ) async throws -> Request.Response {
         let version = try version(of: Request.self, atMost: limit)
+        await channel.waitWhileThrottled(now: clock.monotonic(), until: deadline)
         let answer = try await channel.exchange(
             request, version: version,
             timeoutMilliseconds: try timeout(Request.self, by: deadline, patience))
         do throws(DecodeError) {
             var reader = answer
             let response = try Request.Response(from: &reader, version: version)
+            if response.throttleTimeMs > 0 {
+                channel.throttle(
+                    until: clock.monotonic().adding(milliseconds: Int64(response.throttleTimeMs)))
+            }
             return response
         } catch {
             throw ClientError.malformed(
@@ -146,4 +162,7 @@ struct BrokerConnection: Sendable {
     }
 
     func close() { channel.close() }
+
+    /// Closes it once the requests under way are answered.
+    func retire() { channel.retire() }
 }

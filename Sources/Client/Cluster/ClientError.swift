@@ -20,6 +20,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     case unsupported(request: String, address: String, reason: String)
     /// The answer is not one of Kafka's.
     case malformed(request: String, address: String, DecodeError)
+    /// The broker does not let this client in. It is never tried again.
+    case loginFailed(address: String, reason: String)
     /// The cluster said no.
     case refused(Refusal)
     /// The cluster has no such thing.
@@ -71,7 +73,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .connectionLost, .timedOut, .noTimeLeft, .unreachable: true
         case .noServer(_, let wasReached): wasReached
         case .refused(let refusal): refusal.errorCode?.isRetriable ?? false
-        case .unsupported, .malformed, .missing, .invalid: false
+        case .unsupported, .malformed, .missing, .invalid, .loginFailed: false
         }
     }
 
@@ -79,9 +81,11 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     package var isUnreachable: Bool {
         switch self {
         case .noServer, .unreachable, .connectionLost, .timedOut, .noTimeLeft: true
-        case .unsupported, .malformed, .refused, .missing, .invalid: false
+        case .unsupported, .malformed, .refused, .missing, .invalid, .loginFailed: false
         }
     }
+
+    var isFailedLogin: Bool { if case .loginFailed = self { true } else { false } }
 
     /// Whether a topic could not be made because there is one of that name.
     package var isExistingTopic: Bool { isRefusal(.topicAlreadyExists) }
@@ -117,6 +121,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
             "\(address) cannot do \(request): \(reason)"
         case .malformed(let request, let address, let error):
             "the answer of \(address) to \(request) cannot be read: \(error)"
+        case .loginFailed(let address, let reason): "cannot log in at \(address): \(reason)"
         case .refused(let refusal): refusal.description
         case .missing(let what): "\(what) does not exist"
         case .invalid(let reason): reason
@@ -138,6 +143,11 @@ extension ClientError {
     init?(_ code: Int16, _ subject: @autoclosure () -> String, reason: String? = nil) {
         if code == ErrorCode.noError.rawValue { return nil }
         self = .refused(Refusal(subject(), code: code, reason: reason))
+    }
+
+    /// Throws unless `code` is "no error".
+    static func check(_ code: Int16, _ subject: String, reason: String? = nil) throws {
+        if let error = ClientError(code, subject, reason: reason) { throw error }
     }
 
     /// A refusal of something about a topic. One that does not exist is not asked for again, as

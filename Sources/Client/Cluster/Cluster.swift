@@ -12,10 +12,10 @@ internal import ApusWireProtocol
 /// event loop of the cluster's own, and tasks wait for what it brings.
 package actor Cluster {
     nonisolated let configuration: ClusterConfiguration
-    nonisolated let clock: any Clock
+    package nonisolated let clock: any Clock
     private let network: any Network
     private nonisolated let loop: any EventLoop
-    private let background: any BackgroundWork
+    nonisolated let world: World
     /// Open, or being opened.
     private var connections: [Line: Task<BrokerConnection, any Error>] = [:]
 
@@ -26,6 +26,10 @@ package actor Cluster {
         let owner: ObjectIdentifier?
     }
 
+    /// How many connections in a row ended with nothing answered but ApiVersions.
+    private var unserved = 0
+    /// Whether a failed login keeps this client from asking the cluster anything.
+    package private(set) var hasRefusedLogin = false
     /// Where a broker has answered: as many as the cluster has had addresses.
     private var reached: Set<Endpoint> = []
     /// As the last metadata told.
@@ -39,7 +43,7 @@ package actor Cluster {
     package init(_ configuration: ClusterConfiguration, world: World) throws {
         self.configuration = configuration
         clock = world.clock
-        background = world.background
+        self.world = world
         let network = try EventLoopGroup(count: 1, name: "client", world: world)
         self.network = network
         loop = network.loops[0]
@@ -51,7 +55,7 @@ package actor Cluster {
         connections = [:]
         let network = network
         await withCheckedContinuation { done in
-            let submitted = background.submit(to: .maintenance) {
+            let submitted = world.background.submit(to: .maintenance) {
                 network.shutdown(drainMilliseconds: 0)
                 done.resume()
             }
@@ -80,7 +84,7 @@ package actor Cluster {
     }
 
     /// Waits without blocking a thread.
-    nonisolated func pause(milliseconds: Int64) async {
+    package nonisolated func pause(milliseconds: Int64) async {
         await withCheckedContinuation { done in
             after(milliseconds: milliseconds) { done.resume() }
         }
@@ -89,22 +93,35 @@ package actor Cluster {
     // MARK: Connections
 
     /// The connection to an address: the open one, the one being opened, or a new one.
+    /// One whose session is about to end is replaced. A failed login is thrown again, not repeated.
     func connection(
         to endpoint: Endpoint, of owner: ObjectIdentifier? = nil, by deadline: MonotonicTime
     ) async throws -> BrokerConnection {
         let line = Line(endpoint: endpoint, owner: owner)
         if let known = connections[line] {
-            if let connection = try? await known.value, !connection.isClosed { return connection }
+            switch await known.result {
+            case .success(let connection):
+                if connection.isUsable { return connection }
+                unserved = connection.hasServed ? 0 : unserved + 1
+                connection.retire()
+            case .failure(let error as ClientError) where error.isFailedLogin: throw error
+            case .failure: break
+            }
             // Only this one: another caller may have begun a new one meanwhile.
             if connections[line] == known { connections[line] = nil }
         }
         if let begun = connections[line] { return try await begun.value }
         let left = deadline.milliseconds(since: clock.monotonic())
         let limit = max(min(left, configuration.connectMilliseconds), 1)
-        let task = Task { [configuration, network, loop, clock] in
-            try await BrokerConnection.open(
-                to: endpoint, configuration, network: network, loop: loop, clock: clock,
+        // A listener that wants a login answers ApiVersions, and hangs up at the next request.
+        let mayNeedLogin = configuration.credentials == nil && unserved >= 2
+        if mayNeedLogin { unserved = 0 }
+        let task = Task { [configuration, network, loop, world] in
+            let connection = try await BrokerConnection.open(
+                to: endpoint, configuration, network: network, loop: loop, world: world,
                 timeoutMilliseconds: limit)
+            if mayNeedLogin { try await connection.expectNoLogin(by: deadline) }
+            return connection
         }
         connections[line] = task
         let connection = try await task.value
@@ -124,6 +141,8 @@ package actor Cluster {
         }
         do {
             return try await connection(to: endpoint, of: owner, by: deadline)
+        } catch let error as ClientError where error.isFailedLogin {
+            throw error
         } catch {
             throw ClientError.unreachable(
                 broker, address: endpoint.description, reason: Self.reason(error),
@@ -154,6 +173,9 @@ package actor Cluster {
             let share = deadline.milliseconds(since: now) / Int64(endpoints.count - number)
             do {
                 return try await connection(to: endpoint, by: now.adding(milliseconds: share))
+            } catch let error as ClientError where error.isFailedLogin {
+                hasRefusedLogin = true
+                throw error
             } catch {
                 reasons.append("\(error)")
             }

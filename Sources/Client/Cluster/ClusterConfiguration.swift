@@ -1,3 +1,6 @@
+internal import ApusNetworking
+internal import ApusSecurity
+
 /// How a client reaches its cluster.
 package struct ClusterConfiguration: Sendable {
     package var servers: BootstrapServers
@@ -14,6 +17,10 @@ package struct ClusterConfiguration: Sendable {
     /// How long a broker that could never be reached is tried again: another one may take its
     /// place.
     package var patienceMilliseconds: Int64 = 5_000
+    /// nil for plain text. Set by `apply`.
+    var tls: TLSContext?
+    /// nil for no login. Set by `apply`.
+    var credentials: ClientCredentials?
 
     package init(servers: BootstrapServers) { self.servers = servers }
 }

@@ -13,7 +13,7 @@ internal import Synchronization
 ///
 /// Callable from any thread; waiting blocks none.
 ///
-/// `@unchecked Sendable`: `state`, `waiting` and `posted` are touched on the loop's thread only;
+/// `@unchecked Sendable`: `state`, `isRetired`, `waiting` and `posted` are touched on the loop's thread only;
 /// the rest is constant or atomic.
 final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     typealias Answer = CheckedContinuation<ByteReader, any Error>
@@ -42,6 +42,11 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     private let nextCorrelation = Atomic<Int32>(0)
     private let closed = Atomic<Bool>(false)
     private let answered = Atomic<Bool>(false)
+    private let served = Atomic<Bool>(false)
+    /// In nanoseconds of the monotonic clock.
+    private let throttledUntil = Atomic<Int64>(.min)
+    private let usesTLS: Bool
+    private var isRetired = false
     private var state: State
     /// By correlation id; none once it is closed. Not in `state`: what is taken out of an enum to
     /// be changed has two holders, and each request would copy the table.
@@ -49,7 +54,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// None once it is closed.
     private var posted: [Posted] = []
 
-    private init(_ connection: any Connection, address: String, clientID: String) {
+    private init(_ connection: any Connection, address: String, clientID: String, usesTLS: Bool) {
+        self.usesTLS = usesTLS
         self.address = address
         self.clientID = clientID
         loop = connection.loop
@@ -58,20 +64,23 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// Opens a connection; throws why there is none.
     static func open(
-        to endpoint: Endpoint, clientID: String, network: any Network, loop: any EventLoop,
+        to endpoint: Endpoint, clientID: String, tls: TLSContext? = nil, network: any Network,
+        loop: any EventLoop,
         timeoutMilliseconds: Int64
     ) async throws -> RequestChannel {
         var options = ConnectionOptions()
         // That bounds what a server owes to its clients. A client that would not read while much of
         // its own waits to be sent could wait for a server that does the same.
         options.unsentBytes = .max
+        options.tls = tls
         return try await withCheckedThrowingContinuation { [options] opened in
             network.connect(
                 to: endpoint, on: loop, options: options,
                 timeoutMilliseconds: timeoutMilliseconds,
                 makeHandler: { connection in
                     let channel = RequestChannel(
-                        connection, address: endpoint.description, clientID: clientID)
+                        connection, address: endpoint.description, clientID: clientID,
+                        usesTLS: tls != nil)
                     opened.resume(returning: channel)
                     return channel
                 },
@@ -81,6 +90,23 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// Whether no further request can be sent.
     var isClosed: Bool { closed.load(ordering: .acquiring) }
+
+    /// Whether more than ApiVersions was answered.
+    var hasServed: Bool { served.load(ordering: .relaxed) }
+
+    /// Notes that a quota makes the broker read nothing from this connection for a time (KIP-219).
+    func throttle(until time: MonotonicTime) {
+        throttledUntil.max(time.nanoseconds, ordering: .relaxed)
+    }
+
+    /// Waits here, so that the throttle time does not count against the next request's timeout.
+    func waitWhileThrottled(now: MonotonicTime, until deadline: MonotonicTime) async {
+        let end = min(MonotonicTime(nanoseconds: throttledUntil.load(ordering: .relaxed)), deadline)
+        guard now < end else { return }
+        await withCheckedContinuation { done in
+            loop.execute { _ = self.loop.schedule(at: end) { done.resume() } }
+        }
+    }
 
     /// Sends a request and waits for its answer, of which the header has been read.
     func exchange<Request: RequestMessage>(
@@ -109,6 +135,14 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     func close() {
         loop.execute { self.end("closed by this client") }
+    }
+
+    /// Closes it once no request waits.
+    func retire() {
+        loop.execute {
+            self.isRetired = true
+            self.endIfRetired()
+        }
     }
 
     private func correlation() -> Int32 {
@@ -154,7 +188,16 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         posted.append(Posted(sent: sent, timer: timer))
         connection.send(frame)
         // For all that are queued: there is one notice a connection.
-        connection.whenSent { self.endPosts { $0.resume() } }
+        connection.whenSent {
+            self.endPosts { $0.resume() }
+            self.endIfRetired()
+        }
+    }
+
+    private func endIfRetired() {
+        if isRetired, waiting.isEmpty, posted.isEmpty {
+            end("it was replaced before its session ended")
+        }
     }
 
     private func endPosts(_ end: (CheckedContinuation<Void, any Error>) -> Void) {
@@ -186,6 +229,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         else {
             return end("it sent an answer that nobody waits for")
         }
+        defer { endIfRetired() }
+        if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
         var reader = ByteReader(frame)
         do throws(DecodeError) {
             _ = try ResponseHeader(
@@ -202,11 +247,10 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     private func end(_ reason: String) {
         guard case .open(let connection) = state else { return }
-        state = .closed(
-            answered.load(ordering: .relaxed)
-                ? reason
-                : reason + " before the first answer (this client speaks plaintext: "
-                    + "is it a TLS or SASL listener?)")
+        let advice =
+            usesTLS ? "security.protocol asks for TLS" : "for a TLS listener, set security.protocol"
+        let hint = ", before the first answer (\(advice))"
+        state = .closed(answered.load(ordering: .relaxed) ? reason : reason + hint)
         closed.store(true, ordering: .releasing)
         connection.close(reason)
         // In the order of their sending.

@@ -12,11 +12,15 @@ internal import ApusWireProtocol
 /// is sent again is written once. With less, a batch whose answer was lost may be there twice.
 package actor Producer {
     private let cluster: Cluster
-    private let configuration: ProducerConfiguration
+    package nonisolated let configuration: ProducerConfiguration
     private var topics: [String: Route] = [:]
     private var lanes: [TopicPartition: Lane] = [:]
     private let identities: ProducerIdentitySource
     private var report = ProducerReport()
+    /// For receipts: how many records were taken, and the numbers of those not answered yet.
+    private var taken = 0
+    private var unanswered: [TopicPartition: Queue<Int>] = [:]
+    private var receipts: [ProducerReceipt] = []
     /// Bytes of records that have not been answered.
     private(set) var buffered = 0
     private var waitingForRoom: [CheckedContinuation<Void, Never>] = []
@@ -54,6 +58,10 @@ package actor Producer {
                 seal(lane)
             }
             buffered += record.sizeLimit
+            taken += 1
+            if configuration.keepsReceipts {
+                unanswered[lane.partition, default: Queue()].append(taken)
+            }
             if lane.append(record, cluster.clock) { linger(lane) }
             if lane.openBytes >= configuration.batchBytes { seal(lane) }
         }
@@ -61,6 +69,12 @@ package actor Producer {
 
     /// What has become of the records so far.
     package var progress: ProducerReport { report }
+
+    /// The receipts since the last call, in the order of their numbers. A failed record has none.
+    package func takeReceipts() -> [ProducerReceipt] {
+        defer { receipts = [] }
+        return receipts.sorted { $0.number < $1.number }
+    }
 
     /// Sends what waits, and returns when all of it has been answered or given up.
     package func flush() async -> ProducerReport {
@@ -157,8 +171,15 @@ package actor Producer {
     private func sendAll(_ partition: TopicPartition) async {
         let lane = lane(partition)
         while let batch = lane.next() {
+            let count = configuration.keepsReceipts ? batch.count : 0
+            let numbers = (0..<count).compactMap { _ in unanswered[partition]?.popFirst() }
             do {
-                try await deliver(batch, of: lane)
+                let first = try await deliver(batch, of: lane)
+                receipts += numbers.enumerated().map { place, number in
+                    ProducerReceipt(
+                        number: number, partition: partition,
+                        offset: first?.advanced(by: Int64(place)))
+                }
                 if configuration.acks == .none {
                     report.sent += batch.count
                 } else {
@@ -183,16 +204,17 @@ package actor Producer {
         for one in all { one.resume() }
     }
 
-    private func deliver(_ batch: Lane.Batch, of lane: Lane) async throws {
+    private func deliver(_ batch: Lane.Batch, of lane: Lane) async throws -> Offset? {
         let deadline = batch.begun.adding(milliseconds: configuration.deliveryMilliseconds)
         guard configuration.acks == .all else {
             return try await send(batch.build(by: .none), to: lane.partition, by: deadline)
         }
         let identity = try await identities.identity(by: deadline)
         do {
-            try await send(
+            let first = try await send(
                 batch.build(by: lane.author(identity)), to: lane.partition, by: deadline)
             lane.advance(by: batch.count)
+            return first
         } catch {
             // Whether the broker has counted these records is not known, nor how to go on.
             await identities.abandon(identity)
@@ -200,12 +222,12 @@ package actor Producer {
         }
     }
 
-    /// Sends a finished batch, as often as it takes.
+    /// Sends a finished batch, as often as it takes. Returns its first offset, if the broker tells.
     private func send(
         _ batch: Bytes, to partition: TopicPartition, by deadline: MonotonicTime
-    ) async throws {
+    ) async throws -> Offset? {
         let acks = configuration.acks
-        let answers: [TopicPartition: Cluster.Answered<Void>] = try await cluster.askLeaders(
+        let answers: [TopicPartition: Cluster.Answered<Offset?>] = try await cluster.askLeaders(
             of: [partition], by: deadline, knownWillDo: true
         ) { [cluster] share in
             let topicID = await cluster.knownTopic(partition.topic)?.id ?? .zero
@@ -216,19 +238,21 @@ package actor Producer {
             let limit: Int16 = topicID == .zero ? 12 : .max
             if acks == .none {
                 try await share.connection.post(request, atMost: limit, by: deadline)
-                return [partition: .success(())]
+                return [partition: .success(nil)]
             }
             let response = try await share.connection.call(request, atMost: limit, by: deadline)
             guard let part = response.responses.first?.partitionResponses.first else { return [:] }
             // It was written, so long ago that the broker does not know where.
             if part.errorCode == ErrorCode.duplicateSequenceNumber.rawValue {
-                return [partition: .success(())]
+                return [partition: .success(nil)]
             }
             let error = ClientError(
                 part.errorCode, "partition \(partition)", reason: part.errorMessage)
-            return [partition: error.map { .failure($0) } ?? .success(())]
+            let isOffset = (0...Int64.max - Int64(Int32.max)).contains(part.baseOffset)
+            let first = isOffset ? Offset(part.baseOffset) : nil
+            return [partition: error.map { .failure($0) } ?? .success(first)]
         }
-        try answers[partition]?.get()
+        return try answers[partition]?.get()
     }
 }
 

@@ -23,7 +23,7 @@ package struct ProducerRecord: Sendable {
     }
 
     /// What it takes in a batch, at the most: lengths are varints of up to ten bytes.
-    var sizeLimit: Int {
+    package var sizeLimit: Int {
         let fields = 40 + (key?.count ?? 0) + (value?.count ?? 0)
         return headers.reduce(fields) { $0 + 20 + $1.key.count + ($1.value?.count ?? 0) }
     }
@@ -52,6 +52,8 @@ package struct ProducerConfiguration: Sendable {
     /// How long after the first record of a batch it is tried to deliver it
     /// (`delivery.timeout.ms`).
     package var deliveryMilliseconds: Int64 = 120_000
+    /// Whether to keep a receipt for each record until `takeReceipts` is called.
+    package var keepsReceipts = false
 
     package init() {}
 }
@@ -66,4 +68,13 @@ package struct ProducerReport: Sendable {
     package var failed = 0
     /// Why, by partition: the first reason of each.
     package var failures: [TopicPartition: ClientError] = [:]
+}
+
+/// Where a record was written.
+package struct ProducerReceipt: Sendable {
+    /// Counts the records given to the producer, from 1.
+    package let number: Int
+    package let partition: TopicPartition
+    /// nil if the broker did not tell, as with `acks` none.
+    package let offset: Offset?
 }

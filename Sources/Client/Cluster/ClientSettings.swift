@@ -1,0 +1,192 @@
+internal import ApusNetworking
+package import ApusPrimitives
+internal import ApusSecurity
+
+extension ClusterConfiguration {
+    /// Takes over a client's settings, in the words of Kafka or of librdkafka, and reads the files
+    /// they name.
+    ///
+    /// Settings of producers and consumers are ignored, so that one file serves all tools. An
+    /// unknown setting of TLS or logins is refused. No error holds a secret.
+    package mutating func apply(_ values: [String: String], files: any FileSystem) throws {
+        let settings = try ClientSettings(values, files)
+        clientID = settings["client.id"] ?? clientID
+        requestMilliseconds = try settings.time("request.timeout.ms") ?? requestMilliseconds
+        timeoutMilliseconds = try settings.time("default.api.timeout.ms") ?? timeoutMilliseconds
+        connectMilliseconds =
+            try settings.time("socket.connection.setup.timeout.ms") ?? connectMilliseconds
+        let kind = try settings.securityProtocol()
+        tls = kind.hasSuffix("SSL") ? try TLSContext(settings.tls()) : nil
+        credentials = kind.hasPrefix("SASL") ? try settings.credentials() : nil
+    }
+}
+
+/// A client's settings by Kafka's names.
+private struct ClientSettings {
+    private static let librdkafkaNames = [
+        "ssl.ca.location": "ssl.truststore.location", "ssl.ca.pem": "ssl.truststore.certificates",
+        "ssl.certificate.location": "ssl.keystore.location",
+        "ssl.certificate.pem": "ssl.keystore.certificate.chain",
+        "ssl.key.pem": "ssl.keystore.key", "sasl.mechanisms": "sasl.mechanism",
+    ]
+    private static let securityNames =
+        librdkafkaNames.keys.sorted() + librdkafkaNames.values.sorted() + [
+            "security.protocol", "ssl.truststore.password", "ssl.keystore.password",
+            "ssl.key.password", "ssl.key.location",
+            "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.endpoint.identification.algorithm",
+            "sasl.jaas.config", "sasl.username", "sasl.password",
+            "sasl.oauthbearer.token.endpoint.url",
+            // These choose Java's classes, and have no effect here.
+            "ssl.truststore.type", "ssl.keystore.type", "ssl.protocol",
+            "sasl.login.callback.handler.class",
+        ]
+
+    private var values: [String: String] = [:]
+    private let files: any FileSystem
+
+    init(_ given: [String: String], _ files: any FileSystem) throws {
+        self.files = files
+        for (name, value) in given.sorted(by: { $0.key < $1.key }) {
+            if Self.isAboutSecurity(name), !Self.securityNames.contains(name) {
+                let meant = NearestName.find(name, among: Self.securityNames)
+                throw ClientError.invalid(
+                    "\(name) is not supported; "
+                        + (meant.map { "did you mean \($0)?" } ?? "leave it out"))
+            }
+            values[Self.librdkafkaNames[name] ?? name] = value
+        }
+    }
+
+    private static func isAboutSecurity(_ name: String) -> Bool {
+        name.hasPrefix("ssl.") || name.hasPrefix("sasl.")
+            || NearestName.find(name, among: ["security.protocol"]) != nil
+    }
+
+    /// nil for an empty value, too.
+    subscript(name: String) -> String? { values[name].flatMap { $0.isEmpty ? nil : $0 } }
+
+    func time(_ name: String) throws -> Int64? {
+        guard let text = self[name] else { return nil }
+        guard let time = Int32(text), time > 0 else {
+            throw ClientError.invalid("\(name)=\(text): milliseconds expected")
+        }
+        return Int64(time)
+    }
+
+    private func choice(_ name: String, among choices: [String]) throws -> String? {
+        guard let text = self[name] else { return nil }
+        guard choices.contains(text.uppercased()) else {
+            throw ClientError.invalid(
+                "\(name)=\(text): one of \(choices.joined(separator: ", ")) expected")
+        }
+        return text.uppercased()
+    }
+
+    func securityProtocol() throws -> String {
+        if let kind = try choice(
+            "security.protocol", among: ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
+        {
+            return kind
+        }
+        guard !values.keys.contains(where: Self.isAboutSecurity) else {
+            throw ClientError.invalid(
+                "it has settings of TLS or logins; set security.protocol, for example to SASL_SSL")
+        }
+        return "PLAINTEXT"
+    }
+
+    // MARK: TLS
+
+    func tls() throws -> TLSSettings {
+        var tls = TLSSettings(isServer: false)
+        tls.trusted = try store("ssl.truststore.location", or: "ssl.truststore.certificates")
+        tls.trusted?.password = self["ssl.truststore.password"]
+        tls.identity = try store("ssl.keystore.location", or: "ssl.keystore.certificate.chain")
+        tls.identity?.password = self["ssl.keystore.password"] ?? self["ssl.key.password"]
+        tls.privateKey = try store("ssl.key.location", or: "ssl.keystore.key")?.content
+        // Kafka turns the check off by an empty value, librdkafka by "none".
+        let check = "ssl.endpoint.identification.algorithm"
+        if values[check] != nil {
+            tls.checksHost = try choice(check, among: ["HTTPS", "NONE"]) == "HTTPS"
+        }
+        try limitVersions(of: &tls)
+        return tls
+    }
+
+    private func store(_ location: String, or inline: String) throws -> TLSSettings.Store? {
+        if let text = self[inline] { return .init(content: Bytes(text)) }
+        guard let path = self[location] else { return nil }
+        let store: TLSSettings.Store
+        do { store = .init(content: try files.readAll(path, limit: 16 << 20)) } catch {
+            throw ClientError.invalid("\(error); name a PEM or PKCS#12 file")
+        }
+        if store.content.isEmpty {
+            throw ClientError.invalid("\(path) is empty; name a PEM or PKCS#12 file")
+        }
+        guard store.isJavaKeyStore else { return store }
+        throw ClientError.invalid(
+            "\(path) is a JKS store; convert it: keytool -importkeystore -srckeystore \(path) "
+                + "-destkeystore \(path).p12 -deststoretype PKCS12")
+    }
+
+    private func limitVersions(of tls: inout TLSSettings) throws {
+        func list(_ name: String) -> [Substring]? { self[name]?.split { ",: ".contains($0) } }
+        let versions = list("ssl.enabled.protocols") ?? ["TLSv1.2", "TLSv1.3"]
+        var (hasOld, hasNew) = (versions.contains("TLSv1.2"), versions.contains("TLSv1.3"))
+        if let names = list("ssl.cipher.suites") {
+            let byIsNew = Dictionary(grouping: names) {
+                $0.hasPrefix("TLS_AES") || $0.hasPrefix("TLS_CHACHA")
+            }
+            tls.ciphers = byIsNew[false]?.joined(separator: ":")
+            tls.suites = byIsNew[true]?.joined(separator: ":")
+            (hasOld, hasNew) = (hasOld && tls.ciphers != nil, hasNew && tls.suites != nil)
+        }
+        guard hasOld || hasNew else {
+            throw ClientError.invalid(
+                "ssl.enabled.protocols and ssl.cipher.suites: TLSv1.2 or TLSv1.3 expected")
+        }
+        tls.versions = (hasOld ? .tls12 : .tls13)...(hasNew ? .tls13 : .tls12)
+    }
+
+    // MARK: Logins
+
+    func credentials() throws -> ClientCredentials {
+        let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
+        guard let mechanism = try choice("sasl.mechanism", among: mechanisms) else {
+            throw ClientError.invalid(
+                "set sasl.mechanism to one of \(mechanisms.joined(separator: ", "))")
+        }
+        let token = try tokenSource()
+        if let module = self["sasl.jaas.config"] {
+            return try ClientCredentials(mechanism: mechanism, jaasConfig: module, token: token)
+        }
+        if mechanism == "OAUTHBEARER" {
+            guard let token else { throw Self.noTokenFile }
+            return ClientCredentials(token: token)
+        }
+        guard let user = self["sasl.username"], let password = self["sasl.password"] else {
+            throw ClientError.invalid("set sasl.username and sasl.password, or sasl.jaas.config")
+        }
+        return try ClientCredentials(mechanism: mechanism, user: user, password: Secret(password))
+    }
+
+    private static let noTokenFile = ClientError.invalid(
+        "tokens are read from a file; set sasl.oauthbearer.token.endpoint.url=file:/PATH")
+
+    /// Reads the file at each login, so that another program can renew the token.
+    private func tokenSource() throws -> ClientCredentials.TokenSource? {
+        guard let url = self["sasl.oauthbearer.token.endpoint.url"] else { return nil }
+        guard let scheme = ["file://", "file:"].first(where: { url.hasPrefix($0) }) else {
+            throw Self.noTokenFile
+        }
+        let path = String(url.dropFirst(scheme.count))
+        return { [files] () throws(LoginRefused) in
+            do {
+                return Secret(
+                    try files.readAll(path, limit: 1 << 20).array.filter { $0 > UInt8(ascii: " ") })
+            } catch {
+                throw LoginRefused("\(error)")
+            }
+        }
+    }
+}
