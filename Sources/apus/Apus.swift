@@ -6,44 +6,53 @@ internal import Glibc
 enum Apus {
     static func main() {
         PosixProcess.ignoreClosedPipes()
+        // The runtime may need /proc for the arguments. Without it even the program's name is missing.
+        if CommandLine.arguments.isEmpty {
+            PosixProcess.write("apus: cannot read the command line; mount /proc\n", to: .error)
+            exit(ExitCode.usage.number)
+        }
         let arguments = Array(CommandLine.arguments.dropFirst())
         if arguments.first == "dev" {
-            let shell = shell(StopRequest())
+            let shell = Shell.ofProcess(StopRequest())
             exit(finish(DevCommand.run(arguments.dropFirst(), shell), shell).number)
         }
         // Others have nothing to put in order when a signal comes.
         let stop = ConsumeCommand.joinsGroup(arguments) ? StopRequest.bySignal() : StopRequest()
         Task.detached {
-            exit(await run(arguments, shell(stop)).number)
+            exit(await run(arguments, .ofProcess(stop)).number)
         }
         // An asynchronous entry would leave this thread open to the signals that are waited for.
         while true { WakeUp().sleep() }
     }
 
-    private static func shell(_ stop: StopRequest) -> Shell {
-        Shell(
-            files: PosixFileSystem(), input: Input(.standardInput),
-            output: Output(.stream(.output)), errors: Output(.stream(.error)),
-            workingDirectory: PosixProcess.workingDirectory() ?? ".",
-            bootstrapServers: PosixProcess.variable(ClusterOptions.variable), stop: stop)
+    static var families: [CommandFamily] {
+        [
+            TopicCommands.family, GroupCommands.family, PartitionCommands.family,
+            TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
+            ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
+            QuotaCommands.family,
+        ]
+    }
+
+    /// The commands of one word that speak to a cluster.
+    static var commands: [(word: String, command: any ClusterCommand.Type)] {
+        [
+            ("cluster", ClusterStatus.self), ("produce", ProduceCommand.self),
+            ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
+        ]
     }
 
     /// Runs one command line, without the program's name. Both streams are flushed on return.
     static func run(_ arguments: [String], _ shell: Shell) async -> ExitCode {
-        let rest = arguments.dropFirst()
-        switch arguments.first {
-        case "topic": return finish(await TopicCommands.family.run(rest, shell), shell)
-        case "group": return finish(await GroupCommands.family.run(rest, shell), shell)
-        case "partition": return finish(await PartitionCommands.family.run(rest, shell), shell)
-        case "transaction": return finish(await TransactionCommands.family.run(rest, shell), shell)
-        case "broker": return finish(await BrokerCommands.family.run(rest, shell), shell)
-        case "config": return finish(await ConfigCommands.family.run(rest, shell), shell)
-        case "feature": return finish(await FeatureCommands.family.run(rest, shell), shell)
-        case "quorum": return finish(await QuorumCommands.family.run(rest, shell), shell)
-        case "produce": return finish(await ProduceCommand.run(rest, shell), shell)
-        case "consume": return finish(await ConsumeCommand.run(rest, shell), shell)
-        default: return runLocally(arguments, shell)
+        let (word, rest) = Habits.command(in: arguments[...])
+        if let family = families.first(where: { $0.word == word }) {
+            return finish(await family.run(rest, shell), shell)
         }
+        if let (word, command) = commands.first(where: { $0.word == word }) {
+            return finish(
+                await ClusterRun(name: "apus \(word)", shell: shell).run(command, rest), shell)
+        }
+        return runLocally(arguments, shell)
     }
 
     /// Runs a command that speaks to no cluster, in the caller's thread.
@@ -51,21 +60,19 @@ enum Apus {
         finish(dispatch(arguments, shell), shell)
     }
 
-    private static let words = [
-        "topic", "group", "partition", "transaction", "broker", "quorum", "feature", "config",
-        "produce", "consume", "log", "dev",
-    ]
-
     private static func dispatch(_ arguments: [String], _ shell: Shell) -> ExitCode {
-        switch arguments.first {
-        case "log": return LogCommand.run(arguments.dropFirst(), shell)
+        let (word, rest) = Habits.command(in: arguments[...])
+        switch word {
+        case "log": return LogCommand.run(rest, shell)
+        case "dev": return shell.refuse("apus dev: put its options after dev", "apus dev")
         case "--version":
             shell.output.write("apus \(Release.version)\n")
             return .success
-        case "--help", "help":
+        case "--help":
             shell.output.write(help)
             return .success
         case let other?:
+            let words = families.map(\.word) + commands.map(\.word) + ["log", "dev"]
             return shell.refuse(unknown: other, in: "apus", among: words)
         case nil:
             shell.errors.write("apus: which command?\n\(help)")
@@ -88,20 +95,31 @@ enum Apus {
     private static let help = """
         usage: apus COMMAND ...
 
-          dev -- COMMAND                 runs a command with a broker of its own
-          topic list|create|describe|alter|delete         topics of a cluster, Apus or Kafka
-          group list|describe|reset-offsets|delete        consumer groups: members, offsets, lag
-          partition reassign|reassignments|elect          partitions: which brokers have and lead them
-          transaction list|describe|abort  transactions: who has one open, where it hangs
-          broker list|unregister         brokers: addresses, partitions, who is fenced
-          quorum status|add|remove       controllers: who leads, who lags, who votes
-          config get|set|unset           settings of topics, brokers and groups
-          feature list|upgrade|downgrade                  what all nodes do: metadata.version and others
-          produce TOPIC                  lines of standard input become records
-          consume TOPIC                  prints records, alone or as a member of a group
-          log dump|verify|stat PATH...   look into log directories, of Apus or of Kafka
-          --help                         this text; apus COMMAND --help says more
-          --version                      the version
+        For a test
+          dev -- COMMAND                   runs a command with a broker of its own
+        Records, of Apus or of any Kafka
+          produce TOPIC                    lines of standard input become records
+          consume TOPIC...                 prints records, alone or in a group
+          copy TOPIC [TARGET]              copies records, also to another cluster
+        Topics and their clients
+          topic list|create|describe|alter|delete|delete-records
+          group list|describe|reset-offsets|delete
+          transaction list|describe|abort  who has one open, where it hangs
+          config get|set|unset             settings of topics, brokers and groups
+        Nodes
+          cluster                          is it healthy?
+          broker list|unregister           addresses, partitions, who is fenced
+          partition reassign|reassignments|elect
+          quorum status|add|remove         controllers: who leads, lags and votes
+          feature list|upgrade|downgrade   metadata.version and others
+        Access
+          user list|set|delete             who may log in by SCRAM
+          acl list|add|remove              who may do what
+          quota list|set|unset             and how much
+        Files
+          log dump|verify|stat PATH...     looks into log directories
+
+        apus COMMAND --help has options and examples; apus --version prints the version.
 
         """
 }

@@ -1,6 +1,7 @@
 internal import ApusBrokerHarness
 internal import ApusPrimitives
 internal import Foundation
+internal import LogCore
 internal import Testing
 
 @testable internal import apus
@@ -39,7 +40,8 @@ internal import Testing
             let errors = Outcome(.usage, shell).errors
             #expect(errors.contains(told) && errors.contains(meant), "\(errors)")
             #expect(
-                errors.split(separator: "\n").count == 2 && errors.hasSuffix(" --help says more\n"))
+                errors.split(separator: "\n").count == 1 && errors.hasSuffix(" --help says more)\n")
+            )
         }
     }
 
@@ -149,6 +151,21 @@ internal import Testing
         #expect(process.terminationStatus == 0)
         let expected = apus("log", "dump", "--json", logs.path + "/t-0").output
         #expect(data == Data(expected.utf8))
+    }
+
+    @Test("a directory in use is not called unclean; after its owner has crashed it is")
+    func inUse() throws {
+        let logs = try OwnLogs()
+        let (directory, log) = try logs.open()
+        try logs.fill(log)
+        let crashed = try Place(copying: logs.path)
+        for (path, code) in [(logs.path, 0), (crashed.path, 3)] {
+            let process = try start(["log", "verify", path], output: Pipe())
+            process.waitUntilExit()
+            #expect(process.terminationStatus == code)
+        }
+        withExtendedLifetime(crashed) {}
+        try directory.close()
     }
 
     @Test("standard input is read to its end, and the exit code reaches the shell")

@@ -57,7 +57,8 @@ struct DevTests {
             echo "$KAFKA_BOOTSTRAP_SERVERS" && cat "$KCAT_CONFIG" && exit 7
             """
         let run = try Run("--", "sh", "-c", script, Executable.url.path).end()
-        #expect(run.code == 7 && run.errors == "")
+        #expect(run.code == 7)
+        #expect(run.errors == "apus: topic \"greetings\" did not exist and was created\n")
         let lines = run.output.split(separator: "\n")
         #expect(lines.prefix(2) == ["1 record acknowledged", "hello"])
         #expect(lines.count == 4 && lines[2].hasPrefix("127.0.0.1:"))
@@ -104,10 +105,10 @@ struct DevTests {
     func killed() async throws {
         let run = try Run("--", "sh", "-c", "echo $KAFKA_BOOTSTRAP_SERVERS; read line")
         let address = try run.firstLine()
-        #expect(await apus("topic", "list", at: address).code == .success)
+        #expect(await apus("topic", "list", "--names", at: address).code == .success)
         kill(run.process.processIdentifier, SIGKILL)
         let end = ContinuousClock.now + .seconds(60)
-        while await apus("topic", "list", at: address).code == .success {
+        while await apus("topic", "list", "--names", at: address).code == .success {
             try #require(ContinuousClock.now < end)
         }
         // Now the command ends, too.

@@ -51,8 +51,8 @@ internal import Testing
             let listed = await apus("group", "list", at: address)
             #expect(
                 listed.output == """
-                    GROUP  STATE  TYPE     PROTOCOL  COORDINATOR
-                    g      Empty  classic  -                   1
+                    GROUP  STATE  TYPE     PROTOCOL  COORDINATOR  MEMBERS  LAG
+                    g      Empty  classic  -                   1        0    7
 
                     """)
             #expect(

@@ -1,6 +1,7 @@
 internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSecurity
 internal import Testing
 
 @testable internal import apus

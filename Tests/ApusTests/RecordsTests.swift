@@ -220,7 +220,7 @@ internal import Testing
             ["produce"], ["produce", "a", "b"], ["produce", "t", "--acks=2"],
             ["produce", "t", "--compression=zip"], ["produce", "t", "--key-separator="],
             ["produce", "t", "--header=x"], ["produce", "t", "--group=g"], ["consume"],
-            ["consume", "t", "--from=noon"], ["consume", "t", "--from=-1"],
+            ["consume", "t", "--from=noon"], ["consume", "t", "--from=-1x"],
             ["consume", "t", "--max=0"], ["consume", "t", "--partition=x"],
         ]
         for line in lines {

@@ -17,8 +17,8 @@ internal import Testing
 
         #expect(
             await apus("topic", "list", at: broker.address).output == """
-                TOPIC   PARTITIONS  REPLICAS
-                orders           2         1
+                TOPIC   PARTITIONS  REPLICAS  RECORDS  SIZE  PER-MINUTE  LAG
+                orders           2         1        0     0           0    -
 
                 """)
 
@@ -50,7 +50,7 @@ internal import Testing
         let settings = try #require(after[0]["settings"] as? [[String: String]])
         #expect(settings == [["name": "retention.bytes", "value": "5", "source": "topic"]])
 
-        let deleted = await apus("topic", "delete", "orders", at: broker.address)
+        let deleted = await apus("topic", "delete", "orders", "--execute", at: broker.address)
         #expect(deleted.code == .success && deleted.output == "topic orders deleted\n")
         #expect(await apus("topic", "list", "--json", at: broker.address).output.isEmpty)
     }

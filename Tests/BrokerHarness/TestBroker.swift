@@ -20,6 +20,9 @@ package final class TestBroker: Sendable {
     /// As `--bootstrap-server` takes it.
     package var address: String { endpoint.description }
 
+    /// Of all listeners at the first start, in their order.
+    package let addresses: [String]
+
     /// - Parameters:
     ///   - settings: `key=value`, as in a properties file.
     ///   - port: for a broker that will be started again, a `LoopbackPort`; else a free one.
@@ -39,6 +42,7 @@ package final class TestBroker: Sendable {
         self.settings = defaults + settings
         let broker = try Self.start(self.settings, port: port)
         endpoint = Endpoint(host: "127.0.0.1", port: broker.listeners[0].port)
+        addresses = broker.listeners.map { "127.0.0.1:\($0.port)" }
         running = Mutex(broker)
     }
 
@@ -50,7 +54,8 @@ package final class TestBroker: Sendable {
     private static func start(_ settings: [String], port: UInt16) throws -> Broker {
         let world = World.posix(log: Mute())
         let listener = "listeners=PLAINTEXT://127.0.0.1:\(port)"
-        let properties = ([listener] + settings).map { line in
+        let hasListeners = settings.contains { $0.hasPrefix("listeners=") }
+        let properties = ((hasListeners ? [] : [listener]) + settings).map { line in
             let parts = line.split(separator: "=", maxSplits: 1)
             return Property(key: String(parts[0]), value: String(parts[1]), origin: "test")
         }

@@ -3,6 +3,8 @@ internal import ApusPrimitives
 
 /// A command that speaks to a cluster.
 protocol ClusterCommand {
+    /// Usage, options and examples, in 80 columns.
+    static var help: String { get }
     /// What it knows beyond `ClusterOptions`.
     static var options: [Option] { get }
     init(_ options: Options) throws(UsageError)
@@ -11,70 +13,96 @@ protocol ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode
 }
 
-/// Commands under one word, with one help.
+/// Commands under one word.
 struct CommandFamily {
-    /// As on the command line: `apus topic`.
-    let name: String
+    let word: String
     let commands: [(word: String, command: any ClusterCommand.Type)]
-    let help: String
 
     func run(_ arguments: ArraySlice<String>, _ shell: Shell) async -> ExitCode {
+        let name = "apus \(word)"
         let words = commands.map(\.word)
-        switch arguments.first {
-        case "--help", "help":
-            shell.output.write(help)
-            return .success
-        case let word?:
-            guard let (_, command) = commands.first(where: { $0.word == word }) else {
-                return shell.refuse(unknown: word, in: name, among: words)
-            }
-            return await ClusterRun(name: "\(name) \(word)", help: help).run(
-                command, arguments.dropFirst(), shell)
-        case nil:
+        let (given, rest) = Habits.command(in: arguments)
+        guard let given else {
             return shell.refuse("\(name): which of \(words.joined(separator: ", "))?", name)
         }
+        if given == "--help" {
+            for (_, command) in commands { shell.output.write(command.help + "\n") }
+            shell.output.write(ClusterOptions.help)
+            return .success
+        }
+        // Kafka's scripts have --list where this has list.
+        guard
+            let (word, command) = commands.first(where: {
+                [$0.word, "--" + $0.word].contains(given)
+            })
+        else {
+            return shell.refuse(unknown: given, in: name, among: words)
+        }
+        return await ClusterRun(name: "\(name) \(word)", shell: shell).run(command, rest)
     }
 }
 
 /// One run of one command: from its command line to its exit code.
 struct ClusterRun {
     let name: String
-    let help: String
+    let shell: Shell
 
-    func run(
-        _ type: any ClusterCommand.Type, _ arguments: ArraySlice<String>, _ shell: Shell
-    ) async -> ExitCode {
-        let cluster: ClusterOptions
-        let command: any ClusterCommand
-        do throws(UsageError) {
+    func run(_ type: any ClusterCommand.Type, _ arguments: ArraySlice<String>) async -> ExitCode {
+        do {
             let options = try Options(arguments, known: ClusterOptions.known + type.options)
             if options.has("--help") {
-                shell.output.write(help)
+                shell.output.write(type.help + "\n" + ClusterOptions.help)
                 return .success
             }
-            cluster = try ClusterOptions(options, environment: shell.bootstrapServers)
-            command = try type.init(options)
-        } catch {
+            let command = try type.init(options)
+            return try await Cluster.with(ClusterOptions.configuration(options, shell)) { cluster in
+                var code = try await run(command, options, cluster)
+                while options.has("--watch") {
+                    shell.output.flush()
+                    guard shell.output.isOpen, await !cluster.hasRefusedLogin else { break }
+                    await cluster.pause(milliseconds: 2000)
+                    if !options.has("--json") { shell.output.beginPage() }
+                    code = try await run(command, options, cluster)
+                }
+                return code
+            }
+        } catch let error as UsageError {
             return shell.refuse("\(name): \(error.reason)", name)
-        }
-        return await run(command, cluster, shell)
-    }
-
-    private func run(
-        _ command: any ClusterCommand, _ options: ClusterOptions, _ shell: Shell
-    ) async -> ExitCode {
-        let cluster: Cluster
-        do {
-            cluster = try Cluster(options.configuration, world: .posix(log: Silence()))
         } catch {
-            shell.errors.write("apus: \(error)\n")
+            shell.errors.write("apus: \("\(error)".printable)\n")
             return .failed
         }
-        let session = ClusterSession(cluster: cluster, shell: shell, usesJSON: options.usesJSON)
+    }
+
+    private func run(_ command: any ClusterCommand, _ options: Options, _ cluster: Cluster)
+        async throws(UsageError) -> ExitCode
+    {
+        let session = ClusterSession(
+            cluster: cluster, shell: shell, usesJSON: options.has("--json"))
         let code: ExitCode
-        do { code = try await command.run(session) } catch { code = session.say(error) }
-        await cluster.close()
+        do {
+            if options.has("--wait") { try await session.waitForCluster() }
+            code = try await command.run(session)
+        } catch let error as UsageError {
+            throw error
+        } catch {
+            code = session.say(error)
+        }
+        await session.suggestName()
         return code
+    }
+}
+
+extension Cluster {
+    /// Runs `body` with a client that is closed afterwards.
+    static func with(
+        _ configuration: ClusterConfiguration, _ body: (Cluster) async throws -> ExitCode
+    ) async throws -> ExitCode {
+        let cluster = try Cluster(configuration, world: .posix(log: Silence()))
+        let result: Result<ExitCode, any Error>
+        do { result = .success(try await body(cluster)) } catch { result = .failure(error) }
+        await cluster.close()
+        return try result.get()
     }
 }
 

@@ -2,54 +2,65 @@ internal import ApusClient
 internal import ApusPrimitives
 
 /// What every command that speaks to a cluster knows.
-struct ClusterOptions {
-    let configuration: ClusterConfiguration
-    let usesJSON: Bool
-
+enum ClusterOptions {
     static let known = [
-        Option("--bootstrap-server", "HOST:PORT[,HOST:PORT]...", or: ["-b"]),
-        Option("--timeout", "T"), Option("--json"), Option("--help"),
+        Option(
+            "--bootstrap-server", "HOST:PORT[,HOST:PORT]...",
+            or: ["-b", "--bootstrap-servers", "--broker-list"]),
+        Option("--command-config", "FILE", or: ["-F", "--consumer.config", "--producer.config"]),
+        Option("--timeout", "T"), Option("--wait"), Option("--json", or: ["-J"]),
+        Option("--help", or: ["-h"]),
     ]
 
     /// The variable of the environment that says where the cluster is, as many programs have it.
     static let variable = "KAFKA_BOOTSTRAP_SERVERS"
 
     static let help = """
-          -b, --bootstrap-server HOST:PORT[,...]   where the cluster is; else the variable
-                               KAFKA_BOOTSTRAP_SERVERS says it, else it is 127.0.0.1:9092
-          --timeout T          how long it may take, retries included: 500ms, 30s; default 1m; who
-                               cannot be reached at all is said at once
-          --json               JSON objects, one a line, instead of a table
-        exit codes             0 done; 1 refused by the cluster, or a part failed; 2 the command line
-                               makes no sense; 3 the cluster cannot be reached
+        Every command that speaks to a cluster takes
+
+          -b, --bootstrap-server HOST:PORT[,...]
+                                  where the cluster is; else as --command-config,
+                                  KAFKA_BOOTSTRAP_SERVERS or the profile says, else
+                                  127.0.0.1:9092
+          --command-config FILE   client settings in Kafka's words, for TLS and logins;
+                                  else the profile, ~/.config/apus/client.properties
+          --timeout T             how long it may take: 500ms, 30s; default 1m
+          --wait                  waits that long for a broker that is starting
+          --json                  JSON objects, one a line, instead of a table
+
+        Exit codes: 0 done; 1 refused, or a part failed; 2 wrong command line; 3 the
+        cluster cannot be reached.
 
         """
 
-    private static let defaultServers = "127.0.0.1:9092"
-
-    /// - Parameter environment: what `variable` says.
-    init(_ options: Options, environment: String?) throws(UsageError) {
-        let name = "--bootstrap-server"
-        let given = options.text(name)
-        let text = given ?? environment ?? Self.defaultServers
-        guard let servers = BootstrapServers(text) else {
-            throw UsageError(
-                reason:
-                    "\(given == nil ? Self.variable : name) \(text): HOST:PORT expected, or several "
-                    + "with commas between")
+    /// Where the cluster is and how to log in, from the command line, the environment and the profile.
+    static func configuration(_ options: Options, _ shell: Shell) throws(UsageError)
+        -> ClusterConfiguration
+    {
+        var file = try ClientFile(options.text("--command-config"), shell)
+        var servers = try options.servers("--bootstrap-server") ?? file.servers
+        if servers == nil, let text = shell.bootstrapServers {
+            servers = try BootstrapServers(text, from: variable)
         }
-        var configuration = ClusterConfiguration(servers: servers)
-        if let time = try options.timeSpan("--timeout") {
-            configuration.timeoutMilliseconds = time
-            configuration.connectMilliseconds = min(time, configuration.connectMilliseconds)
-            configuration.patienceMilliseconds = min(time, configuration.patienceMilliseconds)
+        if !options.has("--command-config"), let path = shell.profile,
+            (try? shell.files.attributes(path)) != nil
+        {
+            let profile = try ClientFile(path, shell)
+            let own = profile.servers ?? .local
+            // The profile's password is not sent to another cluster than its own.
+            if own.includes(servers ?? own) { file = profile }
         }
-        self.configuration = configuration
-        usesJSON = options.has("--json")
+        return try file.configuration(
+            servers ?? file.servers ?? .local, timeout: options.timeSpan("--timeout"))
     }
 }
 
 extension Options {
+    func servers(_ name: String) throws(UsageError) -> BootstrapServers? {
+        guard let text = text(name) else { return nil }
+        return try BootstrapServers(text, from: name)
+    }
+
     /// Milliseconds.
     func timeSpan(_ name: String) throws(UsageError) -> Int64? {
         try value(
@@ -84,6 +95,12 @@ extension Options {
         return (String(parts[0]), String(parts[1]))
     }
 
+    /// A setting as the cluster takes it: `retention.ms=7d` is turned into milliseconds.
+    static func setting(_ pair: (name: String, value: String)) -> (name: String, value: String) {
+        let time = pair.name.hasSuffix(".ms") ? TimeSpan.milliseconds(pair.value) : nil
+        return (pair.name, time.map { "\($0)" } ?? pair.value)
+    }
+
     /// The operands, of which one at least is needed; each once, where it stood first.
     func operands(_ what: String) throws(UsageError) -> [String] {
         if operands.isEmpty { throw UsageError(reason: "which \(what)?") }
@@ -110,6 +127,8 @@ extension Options {
     }
 
     func expectNoOperands() throws(UsageError) {
-        if let first = operands.first { throw UsageError(reason: "what is \"\(first)\"?") }
+        if let first = operands.first {
+            throw UsageError(reason: "it takes options only; leave out \"\(first)\"")
+        }
     }
 }

@@ -15,6 +15,28 @@ struct Option: Sendable {
     let repeats: Bool
     /// Other names, with their dashes.
     let synonyms: [String]
+    /// Whether its value counts as an operand.
+    private(set) var isOperand = false
+
+    /// Kafka's tools and kcat name a topic or a group by an option.
+    static let topicOperand = Option("--topic", "TOPIC", or: ["-t"]).asOperand
+    static let groupOperand = Option("--group", "GROUP").asOperand
+
+    private var asOperand: Option {
+        var option = self
+        option.isOperand = true
+        return option
+    }
+
+    func isCalled(_ word: String) -> Bool { name == word || synonyms.contains(word) }
+
+    /// The name in an argument, and the value if one is attached: `--max=1`, `-c1`.
+    static func split(_ argument: String) -> (name: String, value: String?) {
+        let name = argument.hasPrefix("--") ? argument.prefix { $0 != "=" } : argument.prefix(2)
+        let rest = argument[name.endIndex...]
+        if rest.isEmpty { return (argument, nil) }
+        return (String(name), String(argument.hasPrefix("--") ? rest.dropFirst() : rest))
+    }
 
     init(
         _ name: String, _ value: String? = nil, repeats: Bool = false, or synonyms: [String] = []
@@ -55,36 +77,53 @@ struct Options {
         }
     }
 
+    /// For options that people try, and that are left out on purpose.
+    private static let advice = [
+        "--zookeeper": "; name a broker with -b HOST:PORT",
+        "--password": "; other users can read a command line, so put it in a file",
+        "-X": "; put client settings in a file, and name it with --command-config",
+    ]
+
     private mutating func take(
         _ argument: String, _ rest: inout ArraySlice<String>, _ known: [Option]
     ) throws(UsageError) {
-        let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        let given = String(parts[0])
-        let isGiven = { (option: Option) in option.name == given || option.synonyms.contains(given)
+        let word = String(argument.prefix { $0 != "=" })
+        // Otherwise -topic would be read as -t opic.
+        if known.contains(where: { $0.isCalled("-" + word) }) {
+            throw UsageError(reason: "there is no option \(word); did you mean -\(word)?")
         }
-        guard let option = known.first(where: isGiven) else {
-            let meant = NearestName.find(given, among: known.map(\.name))
+        let (given, inline) = Option.split(argument)
+        guard let option = known.first(where: { $0.isCalled(given) }) else {
+            let names = known.flatMap { [$0.name] + $0.synonyms }.filter { $0.hasPrefix("--") }
             throw UsageError(
-                reason: "there is no option \(given.printable)"
-                    + (meant.map { "; did you mean \($0)?" } ?? ""))
+                reason: "there is no option \(given)"
+                    + (Self.advice[given] ?? given.suggestion(among: names)))
         }
         let name = option.name
         guard let valueName = option.value else {
-            if parts.count > 1 { throw UsageError(reason: "\(name) takes no value") }
+            if inline != nil {
+                throw UsageError(reason: "\(name) takes no value; leave the value out")
+            }
             switches.insert(name)
             return
         }
-        let inline = parts.count > 1 ? String(parts[1]) : nil
         guard let value = inline ?? rest.popFirst() else {
             throw UsageError(reason: "\(name) needs a value: \(valueName)")
         }
+        if option.isOperand { return operands.append(value) }
         if values[name] != nil, !option.repeats {
-            throw UsageError(reason: "\(name) is given twice")
+            throw UsageError(reason: "\(name) is given twice; leave one out")
         }
         values[name, default: []].append(value)
     }
 
-    func has(_ name: String) -> Bool { switches.contains(name) }
+    func has(_ name: String) -> Bool { switches.contains(name) || values[name] != nil }
+
+    /// Throws if `name` is given together with one of `others`.
+    func refuse(_ name: String, with others: String...) throws(UsageError) {
+        guard has(name), let other = others.first(where: has) else { return }
+        throw UsageError(reason: "\(name) does not go with \(other); leave one out")
+    }
 
     func text(_ name: String) -> String? { values[name]?.first }
 
@@ -100,5 +139,12 @@ struct Options {
             throw UsageError(reason: "\(name) \(text): \(what) expected")
         }
         return value
+    }
+}
+
+extension String {
+    /// "; did you mean …?" if one of `names` is nearly this word, else nothing.
+    func suggestion(among names: [String]) -> String {
+        NearestName.find(self, among: names).map { "; did you mean \($0)?" } ?? ""
     }
 }

@@ -12,17 +12,24 @@ struct Shell {
     var bootstrapServers: String?
     /// Whether whatever goes on for long is to come to its end.
     var stop = StopRequest()
+    /// Where the user's client settings are. The file need not exist.
+    var profile: String?
+    /// Asks the person at the terminal for one line; nil if standard input is no terminal.
+    var ask: ((_ question: String, _ hidesAnswer: Bool) -> String?)?
+    /// Whether a process holds a lock on a file.
+    var isLocked: (_ path: String) -> Bool = { _ in false }
 
-    /// Says why a command line is refused, and who says how it should look.
+    /// Says in one line why a command line is refused, and where its help is.
     func refuse(_ reason: String, _ command: String) -> ExitCode {
-        errors.write("\(reason)\n\(command) --help says more\n")
+        errors.write("\(reason.printable) (\(command) --help says more)\n")
         return .usage
     }
 
     /// Refuses a word that is none of `words`.
     func refuse(unknown word: String, in command: String, among words: [String]) -> ExitCode {
-        let meant = NearestName.find(word, among: words).map { "; did you mean \($0)?" } ?? ""
-        return refuse("\(command): there is no command \"\(word.printable)\"\(meant)", command)
+        let meant = word.suggestion(among: words)
+        let advice = meant.isEmpty ? "; use one of \(words.joined(separator: ", "))" : meant
+        return refuse("\(command): there is no command \"\(word)\"\(advice)", command)
     }
 
     /// A path without `.` and `..` at its end, so that its last part is the directory's own name,

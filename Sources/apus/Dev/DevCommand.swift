@@ -75,21 +75,21 @@ struct DevCommand {
     private static let help = """
         usage: apus dev [OPTION]... [--] COMMAND [ARGUMENT]...
 
-        Starts a broker on a free port with an empty directory, runs the command, and removes both when
-        it has ended. The exit code is the command's. The command finds the broker's address in the
-        variable KAFKA_BOOTSTRAP_SERVERS; apus and kcat look there by themselves.
+        Starts a broker on a free port with an empty directory, runs the command, and
+        removes both when it has ended. The command finds the broker's address in the
+        variable KAFKA_BOOTSTRAP_SERVERS; apus and kcat look there by themselves. It
+        runs the brokerd that lies beside apus, else the one on PATH.
 
-          apus dev -- npm test
-          apus dev -- kcat -L
-          apus dev -- sh -c 'mytool --brokers $KAFKA_BOOTSTRAP_SERVERS'
-          apus dev --override auto.create.topics.enable=false -- make check
+          --override KEY=VALUE    a setting of the broker; may be repeated
+          --log FILE              keeps the broker's log
 
-          --override KEY=VALUE  a setting of the broker, in Kafka's words; may be repeated
-          --log FILE           keeps the broker's log
+          $ apus dev -- npm test
+          $ apus dev -- kcat -L
+          $ apus dev -- sh -c 'mytool --brokers $KAFKA_BOOTSTRAP_SERVERS'
+          $ apus dev --override auto.create.topics.enable=false -- make check
 
-        It runs the brokerd that lies beside apus, else the one on PATH.
-        exit codes             1 the broker did not start; 2 the command line makes no sense; 126 the
-                               command cannot be run; 127 there is none of that name
+        The exit code is the command's, or: 1 the broker did not start; 2 wrong command
+        line; 126 the command cannot be run; 127 there is none of that name.
 
         """
 }

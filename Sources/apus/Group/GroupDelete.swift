@@ -3,7 +3,16 @@ internal import ApusPrimitives
 
 /// `apus group delete`: shows what would be deleted, and with `--execute` deletes it.
 struct GroupDelete: ClusterCommand {
-    static let options = [Option("--execute")]
+    static let help = """
+        usage: apus group delete GROUP... [--execute]
+
+        Shows which groups and offsets would be deleted; --execute deletes them.
+
+          $ apus group delete billing --execute
+
+        """
+
+    static let options = [.groupOperand, Option("--execute")]
 
     private let groups: [String]
     private let executes: Bool
@@ -39,7 +48,7 @@ struct GroupDelete: ClusterCommand {
                 code = code.combined(with: session.say(error))
             }
         }
-        write(rows, session)
+        if !rows.isEmpty { write(rows, session) }
         return code
     }
 
@@ -74,10 +83,7 @@ struct GroupDelete: ClusterCommand {
             ])
         }
         table.write(to: session.output)
-        if !executes {
-            session.output.write(
-                "nothing was changed; the same command with --execute deletes\n")
-        }
+        if !executes { session.writeDryRun("deletes") }
     }
 
     private func write(_ row: Row, _ output: Output) {

@@ -3,7 +3,16 @@ internal import ApusPrimitives
 
 /// `apus group describe`: who reads what, and how far behind.
 struct GroupDescribe: ClusterCommand {
-    static let options = [Option("--all")]
+    static let help = """
+        usage: apus group describe GROUP...|--all
+
+        Shows members, what they read, committed offsets, ends and lag.
+
+          $ apus group describe billing
+
+        """
+
+    static let options = [.groupOperand, Option("--all", or: ["--all-groups"])]
 
     /// nil for all groups.
     private let groups: [String]?

@@ -3,10 +3,31 @@ internal import ApusPrimitives
 
 /// `apus group reset-offsets`: shows where a group would go on, and with `--execute` makes it so.
 struct GroupResetOffsets: ClusterCommand {
+    static let help = """
+        usage: apus group reset-offsets GROUP OPTION...
+
+        Moves a group's offsets. The group must have no members.
+
+          --topic TOPIC[:PARTITIONS]
+                                  partitions as in 0,2,5-7; may be repeated
+          --all-topics            all partitions for which it has offsets
+          --to-earliest           the first record there is
+          --to-latest             after the last record
+          --to-offset N           this offset
+          --shift-by N            so many records on, or back if N is below zero
+          --to-datetime T         the first record from T on: 2024-05-01T10:30:00Z, or
+                                  milliseconds
+          --by-duration D         the first record of the last 90s, 15m, 1h, 7d
+          --execute               does it; without it nothing is changed
+
+          $ apus group reset-offsets billing --all-topics --by-duration 1h
+
+        """
+
     static let options =
         ResetTarget.options + [
             Option("--topic", "TOPIC[:PARTITIONS]", repeats: true), Option("--all-topics"),
-            Option("--execute"),
+            Option("--execute"), .groupOperand,
         ]
 
     private let group: String

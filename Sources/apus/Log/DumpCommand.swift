@@ -39,7 +39,7 @@ struct DumpCommand {
 
     consuming func run() throws(UsageError) -> ExitCode {
         if showsHelp {
-            shell.output.write(LogCommand.help)
+            shell.output.write(LogCommand.dumpHelp + "\n" + LogCommand.commonHelp)
             return .success
         }
         let (targets, problems) = try LogCommand.targets(operands, shell)

@@ -49,40 +49,68 @@ enum LogCommand {
         }
     }
 
-    static let help = """
-        usage: apus log dump|verify|stat [OPTION]... PATH...
+    private static var help: String {
+        [dumpHelp, verifyHelp, statHelp, commonHelp].joined(separator: "\n")
+    }
 
-        PATH is a log directory (an entry of log.dirs), a partition's directory, or a file of one:
-        .log, .index, .timeindex, .txnindex, .snapshot, .checkpoint, a checkpoint, quorum-state,
-        meta.properties; also with .deleted, .cleaned or .swap at the end. Nothing is changed and no lock
-        is taken; a broker may be running.
+    static let dumpHelp = """
+        usage: apus log dump [OPTION]... PATH...
 
-        dump      prints records, one a line
-          --json               one JSON object a record: offset, timestamp, key, value, headers as
-                               [name, value] pairs; a string where it is UTF-8, {"base64": ...}
-                               where not, null where null. topic and partition stand in front where
-                               PATH is a log directory, or there are several. Records of the
-                               metadata log have type, version and data instead of a value
-          --from-offset N, --to-offset N    records from N on, up to and with N
-          --from-time T, --to-time T        records from T on, up to and with T: milliseconds since
-                               1970, 2024-05-01, or 2024-05-01T10:30:00.000Z
-          --topic NAME, --partition N       only of these, of a log directory
-          --batches            the batches' headers, too
-          --control            control records, too
-          --all                of a directory: indexes, epochs, snapshots and checkpoints, too
-          exit code            0, or 1 where something could not be read
+        Prints records, one a line. Exit code 1 if something could not be read.
 
-        verify    checks every checksum, batch, record, index, snapshot and checkpoint
-          --json               one JSON object a finding
-          --compacted          the logs are compacted: offsets may be missing anywhere
-          exit code            0 sound; 1 damaged: what had been synced is wrong or gone; 3 unclean:
-                               recovery is due, and will lose nothing that had been synced
+          --json                  one object a record: offset, timestamp, key, value,
+                                  headers as [name, value] pairs. Bytes are a string if
+                                  they are UTF-8, else {"base64": ...}. topic and
+                                  partition come first if PATH is a log directory, or
+                                  there are several. Records of the metadata log have
+                                  type, version and data instead of a value
+          --from-offset N, --to-offset N
+                                  records from N on, up to and with N
+          --from-time T, --to-time T
+                                  the same by time: milliseconds since 1970,
+                                  2024-05-01, or 2024-05-01T10:30:00.000Z
+          --topic NAME, --partition N
+                                  only these, of a log directory
+          --batches               the batches' headers, too
+          --control               control records, too
+          --all                   indexes, epochs, snapshots and checkpoints, too
 
-        stat      counts, by the headers of the batches
-          --json               one JSON object a partition, then one with the totals
-          exit code            0, or 1 where a log stops making sense; verify says more
+          $ apus log dump apus-data/orders-0 --from-offset 100
 
-        exit codes of all      2 usage, 66 no such input, 74 input or output failed
+        """
+
+    static let verifyHelp = """
+        usage: apus log verify [OPTION]... PATH...
+
+        Checks every checksum, batch, record, index, snapshot and checkpoint. Exit code
+        0 sound; 1 damaged: what had been synced is wrong or gone; 3 unclean: recovery
+        is due, and will lose nothing that had been synced.
+
+          --json                  one object a finding
+          --compacted             offsets may be missing anywhere
+
+          $ apus log verify apus-data
+
+        """
+
+    static let statHelp = """
+        usage: apus log stat [OPTION]... PATH...
+
+        Counts by the headers of the batches. Exit code 1 if a log stops making sense.
+
+          --json                  one object a partition, then one with the totals
+
+          $ apus log stat apus-data
+
+        """
+
+    static let commonHelp = """
+        PATH is an entry of log.dirs, a partition's directory, or a file in one: .log,
+        .index, .timeindex, .txnindex, .snapshot, .checkpoint, a checkpoint,
+        quorum-state, meta.properties; also with .deleted, .cleaned or .swap at the
+        end. Nothing is changed and no lock is taken; a broker may be running.
+
+        Other exit codes: 2 usage, 66 no such input, 74 input or output failed.
 
         """
 }

@@ -19,7 +19,7 @@ struct StatCommand {
 
     func run() throws(UsageError) -> ExitCode {
         if showsHelp {
-            shell.output.write(LogCommand.help)
+            shell.output.write(LogCommand.statHelp + "\n" + LogCommand.commonHelp)
             return .success
         }
         var (targets, code) = try LogCommand.targets(operands, shell)

@@ -23,24 +23,34 @@ struct VerifyCommand {
 
     func run() throws(UsageError) -> ExitCode {
         if showsHelp {
-            shell.output.write(LogCommand.help)
+            shell.output.write(LogCommand.verifyHelp + "\n" + LogCommand.commonHelp)
             return .success
         }
         var (targets, code) = try LogCommand.targets(operands, shell)
         let form = FindingForm(output: shell.output, usesJSON: usesJSON)
+        var isInUse = false
         var verifier = LogVerifier(files: shell.files, options: options) { findings, omitted in
-            for finding in findings {
+            // The files of a running broker always look as they would after a crash.
+            for finding in findings where !isInUse || finding.severity == .damaged {
                 form.write(finding)
                 code = code.combined(with: finding.severity == .damaged ? .damaged : .unclean)
             }
             if omitted > 0 { shell.errors.write("apus: \(omitted) more findings\n") }
         }
         for target in targets {
+            isInUse = false
+            if case .root(let path, _) = target, shell.isLocked(path + "/.lock") {
+                isInUse = true
+                shell.errors.write(
+                    "apus: \(path) is in use, so only damage is reported; stop the broker to check all\n"
+                )
+            }
             do throws(FileError) { try verifier.verify(target) } catch {
                 shell.errors.write("apus: \(error)\n")
                 code = code.combined(with: .io)
             }
         }
+        shell.errors.flush()
         if !usesJSON { form.write(verifier.counts, code) }
         return code
     }

@@ -5,26 +5,24 @@ internal import ApusPrimitives
 enum BrokerCommands {
     static var family: CommandFamily {
         CommandFamily(
-            name: "apus broker",
-            commands: [("list", BrokerList.self), ("unregister", BrokerUnregister.self)],
-            help: help)
+            word: "broker",
+            commands: [("list", BrokerList.self), ("unregister", BrokerUnregister.self)])
     }
-
-    private static let help = """
-        usage: apus broker list [OPTION]...
-               apus broker unregister ID [OPTION]...
-
-        list                   address, rack, partitions led and held, and state: active; fenced, which
-                               is silent or starting and leads nothing; gone, which has partitions
-                               but is not known any more (before Kafka 4.1 fenced ones, too)
-        unregister ID          the cluster forgets a broker that has stopped for good
-
-        \(ClusterOptions.help)
-        """
 }
 
 /// `apus broker list`.
 struct BrokerList: ClusterCommand {
+    static let help = """
+        usage: apus broker list
+
+        Shows address, rack, partitions led and held, and state. A fenced broker is
+        silent or starting, and leads nothing. One that is gone has partitions but is
+        not registered (before Kafka 4.1 fenced ones are shown so, too).
+
+          $ apus broker list -b kafka-1:9092
+
+        """
+
     static let options: [Option] = []
 
     private struct Row {
@@ -99,6 +97,15 @@ struct BrokerList: ClusterCommand {
 
 /// `apus broker unregister`.
 struct BrokerUnregister: ClusterCommand {
+    static let help = """
+        usage: apus broker unregister ID
+
+        The cluster forgets a broker that has stopped for good.
+
+          $ apus broker unregister 3
+
+        """
+
     static let options: [Option] = []
 
     private let broker: BrokerID

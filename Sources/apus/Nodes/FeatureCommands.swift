@@ -5,31 +5,25 @@ internal import ApusPrimitives
 enum FeatureCommands {
     static var family: CommandFamily {
         CommandFamily(
-            name: "apus feature",
+            word: "feature",
             commands: [
                 ("list", FeatureList.self), ("upgrade", FeatureUpgrade.self),
                 ("downgrade", FeatureDowngrade.self),
-            ], help: help)
+            ])
     }
-
-    private static let help = """
-        usage: apus feature list [OPTION]...
-               apus feature upgrade NAME=LEVEL... [--dry-run] [OPTION]...
-               apus feature downgrade NAME=LEVEL... [--unsafe] [--dry-run] [OPTION]...
-
-        list                   the level of each feature, and those that the broker could work at
-        upgrade, downgrade     bring features to a level: all that are named, or none. Every broker and
-                               controller has to know the level; it is refused otherwise. A level of
-                               metadata.version may be a release of Kafka: metadata.version=4.1
-          --dry-run            only ask whether it could be done
-          --unsafe             also where the cluster forgets something by it, if it offers that
-
-        \(ClusterOptions.help)
-        """
 }
 
 /// `apus feature list`.
 struct FeatureList: ClusterCommand {
+    static let help = """
+        usage: apus feature list
+
+        Shows the level of each feature, and those that the broker could work at.
+
+          $ apus feature list --json
+
+        """
+
     static let options: [Option] = []
 
     init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }
@@ -64,6 +58,18 @@ struct FeatureList: ClusterCommand {
 
 /// `apus feature upgrade`.
 struct FeatureUpgrade: ClusterCommand {
+    static let help = """
+        usage: apus feature upgrade NAME=LEVEL... [--dry-run]
+
+        Raises all features that are named, or none. Every node has to know the level.
+        A level of metadata.version may be a release of Kafka.
+
+          --dry-run               only asks whether it could be done
+
+          $ apus feature upgrade metadata.version=4.1
+
+        """
+
     static let options = [Option("--dry-run")]
 
     private let change: FeatureLevelChange
@@ -77,6 +83,19 @@ struct FeatureUpgrade: ClusterCommand {
 
 /// `apus feature downgrade`.
 struct FeatureDowngrade: ClusterCommand {
+    static let help = """
+        usage: apus feature downgrade NAME=LEVEL... [OPTION]...
+
+        Lowers all features that are named, or none.
+
+          --dry-run               only asks whether it could be done
+          --unsafe                also if the cluster forgets something by it, where it
+                                  offers that
+
+          $ apus feature downgrade group.version=0 --dry-run
+
+        """
+
     static let options = [Option("--dry-run"), Option("--unsafe")]
 
     private let change: FeatureLevelChange

@@ -3,6 +3,16 @@ internal import ApusPrimitives
 
 /// `apus quorum add`.
 struct QuorumAdd: ClusterCommand {
+    static let help = """
+        usage: apus quorum add ID@HOST:PORT
+
+        A running controller becomes a voter; other controllers reach it at that
+        address. Waits until it has all metadata.
+
+          $ apus quorum add 4@kafka-4:9093
+
+        """
+
     static let options: [Option] = []
 
     private let controller: ControllerAddress
@@ -25,6 +35,16 @@ struct QuorumAdd: ClusterCommand {
 
 /// `apus quorum remove`.
 struct QuorumRemove: ClusterCommand {
+    static let help = """
+        usage: apus quorum remove ID
+
+        A voter loses its vote: one that is gone for good, or whose disk was replaced,
+        before it is added again.
+
+          $ apus quorum remove 2
+
+        """
+
     static let options: [Option] = []
 
     private let node: BrokerID

@@ -5,28 +5,25 @@ internal import ApusPrimitives
 enum QuorumCommands {
     static var family: CommandFamily {
         CommandFamily(
-            name: "apus quorum",
+            word: "quorum",
             commands: [
                 ("status", QuorumStatus.self), ("add", QuorumAdd.self),
                 ("remove", QuorumRemove.self),
-            ], help: help)
+            ])
     }
-
-    private static let help = """
-        usage: apus quorum status|add|remove [OPTION]... [NODE]
-
-        status                 who leads the metadata quorum, and how far each voter and observer is
-        add ID@HOST:PORT       a controller that runs becomes a voter; other controllers reach it at
-                               that address. Waits until it has all metadata
-        remove ID              a voter loses its vote: one that is gone for good, or whose disk was
-                               replaced, before it is added again
-
-        \(ClusterOptions.help)
-        """
 }
 
 /// `apus quorum status`.
 struct QuorumStatus: ClusterCommand {
+    static let help = """
+        usage: apus quorum status
+
+        Shows who leads the metadata quorum, and how far each voter and observer is.
+
+          $ apus quorum status --json
+
+        """
+
     static let options: [Option] = []
 
     init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusSecurity
 
 extension Output {
     /// A string where the bytes are UTF-8, `{"base64": …}` where not, `null` where there are none.
@@ -13,7 +14,7 @@ extension Output {
             unsafe bytes.withUnsafeBytes { unsafe writeEscaped($0) }
         } else {
             write("{\"base64\":\"" as StaticString)
-            writeBase64(bytes)
+            write(Base64.encode(bytes.array))
             write("\"}" as StaticString)
         }
     }
@@ -63,28 +64,6 @@ extension Output {
     }
 
     private static let hexDigits = Array("0123456789abcdef".utf8)
-
-    // MARK: Base64
-
-    private static let base64Digits = Array(
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-
-    /// RFC 4648, section 4, with padding.
-    func writeBase64(_ bytes: Bytes) {
-        var place = 0
-        while place < bytes.count {
-            let count = min(3, bytes.count - place)
-            var group: UInt32 = 0
-            for index in 0..<3 {
-                group = group << 8 | (index < count ? UInt32(bytes[place + index]) : 0)
-            }
-            for digit in 0..<4 {
-                let value = Int(group >> UInt32(18 - 6 * digit) & 0x3f)
-                write(digit <= count ? Self.base64Digits[value] : UInt8(ascii: "="))
-            }
-            place += count
-        }
-    }
 }
 
 /// Writes one JSON object, field by field, and ends it with a line's end.
@@ -133,6 +112,11 @@ struct JSONObject {
     mutating func add(_ field: StaticString, _ value: Bytes?) {
         name(field)
         output.writeJSON(value)
+    }
+
+    mutating func add(_ field: StaticString, decimal value: Double) {
+        name(field)
+        output.write(value.isFinite ? Cell.decimal(value).shown(isHuman: false) : "null")
     }
 
     /// All fields of a structure.

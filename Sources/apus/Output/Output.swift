@@ -27,6 +27,9 @@ final class Output {
     private var kept: [UInt8] = []
     private(set) var failure: Failure?
 
+    /// Whether a terminal shows it that takes colours.
+    var usesEscapes = false
+
     init(_ destination: Destination) { self.destination = destination }
 
     var isOpen: Bool { failure == nil }
@@ -102,4 +105,22 @@ final class Output {
             failure = error.isClosedPipe ? .closed : .failed(error)
         }
     }
+}
+
+extension Output {
+    /// By the numbers of ECMA-48.
+    enum Style: Int {
+        case bold = 1
+        case red = 31
+        case green = 32
+    }
+
+    /// A line, in its style only on a terminal.
+    func write(line: String, _ style: Style?) {
+        guard usesEscapes, let style else { return write(line + "\n") }
+        write("\u{1b}[\(style.rawValue)m\(line)\u{1b}[0m\n")
+    }
+
+    /// Clears a terminal; elsewhere leaves a line empty.
+    func beginPage() { write(usesEscapes ? "\u{1b}[H\u{1b}[2J" : "\n") }
 }

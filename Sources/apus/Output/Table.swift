@@ -23,7 +23,7 @@ struct Table {
         let widths = head.indices.map { column in
             ([head] + rows).map { $0[column].count }.max() ?? 0
         }
-        for row in [head] + rows {
+        for (number, row) in ([head] + rows).enumerated() {
             let cells = row.indices.map { column -> String in
                 let space = String(repeating: " ", count: widths[column] - row[column].count)
                 if rightAligned.contains(column) { return space + row[column] }
@@ -32,7 +32,7 @@ struct Table {
             var line = cells.joined(separator: "  ")
             // Nothing follows the last cell that is not empty.
             while line.hasSuffix(" ") { line.removeLast() }
-            output.write(line + "\n")
+            output.write(line: line, number == 0 ? .bold : nil)
         }
     }
 }

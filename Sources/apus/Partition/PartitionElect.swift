@@ -3,6 +3,19 @@ internal import ApusPrimitives
 
 /// `apus partition elect`: shows which partitions would get another leader, and with `--execute` has them elected.
 struct PartitionElect: ClusterCommand {
+    static let help = """
+        usage: apus partition elect [TOPIC[:PARTITIONS]]... [OPTION]...
+
+        Has partitions led by their first replicas again.
+
+          --unclean               those without a leader get any replica that lives:
+                                  records may be lost
+          --execute               does it; without it nothing is changed
+
+          $ apus partition elect orders --execute
+
+        """
+
     static let options = [Option("--unclean"), Option("--execute")]
 
     private let selections: [PartitionSelection]

@@ -3,6 +3,24 @@ internal import ApusPrimitives
 
 /// `apus partition reassign`: shows which replicas partitions would get, and with `--execute` has them moved.
 struct PartitionReassign: ClusterCommand {
+    static let help = """
+        usage: apus partition reassign [TOPIC[:PARTITIONS]]... OPTION...
+
+        Gives partitions other replicas. Without topics: all partitions.
+
+          --drain BROKER          moves all replicas off a broker; may be repeated
+          --to BROKER,...         only these brokers are to have replicas
+          --replicas N            so many replicas each
+          --balance               evens out replicas and leaders, as after a broker was
+                                  added
+          --file FILE             the JSON file that kafka-reassign-partitions.sh takes
+          --cancel                takes back what is under way
+          --execute               does it; without it nothing is changed
+
+          $ apus partition reassign --drain 3
+
+        """
+
     static let options = [
         Option("--drain", "BROKER", repeats: true), Option("--to", "BROKER,..."),
         Option("--replicas", "N"), Option("--balance"), Option("--file", "FILE"),

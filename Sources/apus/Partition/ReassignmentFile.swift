@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSecurity
 
 /// A file as `kafka-reassign-partitions.sh` takes it:
 ///

@@ -3,6 +3,15 @@ internal import ApusPrimitives
 
 /// `apus partition reassignments`: partitions that are getting other replicas.
 struct Reassignments: ClusterCommand {
+    static let help = """
+        usage: apus partition reassignments [TOPIC[:PARTITIONS]]...
+
+        Shows which replicas are being moved.
+
+          $ apus partition reassignments orders
+
+        """
+
     static let options: [Option] = []
 
     private let selections: [PartitionSelection]

@@ -1,213 +1,178 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import Glibc
 
-/// `apus consume`: prints the records of a topic, by itself or as a member of a group.
+/// `apus consume`: prints the records of topics, by itself or as a member of a group.
 struct ConsumeCommand: ClusterCommand {
-    static let options = [
-        Option("--from", "PLACE"), Option("--partition", "N", repeats: true), Option("--max", "N"),
-        Option("--follow"), Option("--committed"), Option("--details"),
-        Option("--key-separator", "TEXT"), Option("--null", "TEXT"), Option("--group", "NAME"),
+    static let help = """
+        usage: apus consume TOPIC... [OPTION]...
+
+        Prints the values of records, one a line, up to where the topics end now. TOPIC
+        may be a pattern as for files, which is matched once, at the start.
+
+          -o, --from PLACE        earliest, latest, an offset, -N for the last N
+                                  offsets of each partition, an age such as 15m, or a
+                                  time such as 2024-05-01T10:30:00Z; default earliest,
+                                  with --follow latest
+          -p, --partition N       only this one; may be repeated
+          -c, --max N             stops after N records
+          --exactly N             waits for N records, and fails after --timeout
+          --follow                goes on with what comes, also after a broker was away
+                                  for less than --timeout
+          --by-time               merges the partitions by their records' timestamps
+          --grep TEXT             only records with TEXT in key, value or a header
+          --committed             no records of open or aborted transactions
+          -G, --group NAME        reads as a member of a group, and commits what was
+                                  printed. --from is for partitions without a committed
+                                  offset, default earliest. SIGINT and SIGTERM let it
+                                  leave; a second one ends it at once
+          -K, --key-separator TEXT
+                                  prints key, TEXT, value
+          --null TEXT             stands for a null key or value; default NULL
+          --details               prints partition, offset, time, key, value and
+                                  headers
+          -f, --format FORMAT     %t topic, %p partition, %o offset, %k key, %s value,
+                                  %K and %S their sizes, %h headers, %T timestamp, %d
+                                  date and time; \\n ends a line
+          -t TOPIC, --from-beginning, -e
+                                  as kcat and Kafka's console consumer take them
+
+          $ apus consume orders --from -5 --details
+          $ apus consume 'orders-*' --from 15m --by-time --grep alice
+          $ apus consume orders --follow --format '%o:%s\\n'
+
+        """
+
+    static let options: [Option] = [
+        .topicOperand, Option("--from", "PLACE", or: ["-o", "--offset"]),
+        Option("--from-beginning"),
+        Option("--partition", "N", repeats: true, or: ["-p"]),
+        Option("--max", "N", or: ["-c", "--max-messages"]),
+        Option("--exactly", "N"), Option("--follow"), Option("-e"), Option("--committed"),
+        Option("--by-time"), Option("--grep", "TEXT"),
+        Option("--group", "NAME", or: ["-G"]), Option("--details"),
+        Option("--format", "FORMAT", or: ["-f"]),
+        Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
     ]
 
-    /// Whether a whole command line looks as if it would.
+    /// Whether a whole command line would.
     static func joinsGroup(_ arguments: [String]) -> Bool {
-        arguments.first == "consume"
-            && arguments.contains { $0 == "--group" || $0.hasPrefix("--group=") }
+        let (word, rest) = Habits.command(in: arguments[...])
+        return word == "consume"
+            && (try? Options(rest, known: ClusterOptions.known + options))?.has("--group") == true
     }
 
-    static func run(_ arguments: ArraySlice<String>, _ shell: Shell) async -> ExitCode {
-        await ClusterRun(name: "apus consume", help: help).run(self, arguments, shell)
-    }
-
-    private let topic: String
-    private let start: ConsumeStart
-    /// nil for all.
-    private let partitions: [PartitionIndex]?
+    /// Names and patterns.
+    private let topics: [String]
+    private let start: RecordPlace
+    /// Empty for all.
+    private let partitions: [PartitionIndex]
     private let limit: Int?
+    /// Whether it waits for `limit` records, and fails with fewer.
+    private let needsLimit: Bool
     private let follows: Bool
     private let readsCommitted: Bool
+    private let mergesByTime: Bool
+    private let sought: Bytes?
     private let printer: RecordPrinter
     /// Reads as a member of a group.
-    private let membership: GroupRead?
+    private var membership: GroupRead?
 
     init(_ options: Options) throws(UsageError) {
-        topic = try options.operand("TOPIC")
+        try options.refuse("--group", with: "--partition", "--by-time", "--grep", "--exactly")
+        try options.refuse("--follow", with: "--by-time", "-e")
+        try options.refuse("--exactly", with: "--by-time", "-e", "--max", "--follow")
+        try options.refuse("--from", with: "--from-beginning")
+        topics = try options.operands("TOPIC")
         follows = options.has("--follow")
-        let place = try options.value("--from", expecting: ConsumeStart.expected) {
-            ConsumeStart($0)
-        }
-        start = place ?? (follows ? .query(.latest) : .query(.earliest))
-        var partitions: [PartitionIndex] = []
-        for text in options.texts("--partition") {
+        // A group that has just begun passes over nothing.
+        let skipsOld = follows && !options.has("--from-beginning") && !options.has("--group")
+        start = try options.place("--from") ?? .query(skipsOld ? .latest : .earliest)
+        partitions = try options.texts("--partition").map { text throws(UsageError) in
             guard let number = Int32(text), number >= 0 else {
                 throw UsageError(reason: "--partition \(text): a number from 0 on expected")
             }
-            partitions.append(PartitionIndex(number))
+            return PartitionIndex(number)
         }
-        self.partitions = partitions.isEmpty ? nil : partitions
-        limit = try options.number("--max", in: 1...Int.max)
+        needsLimit = options.has("--exactly")
+        limit = try options.number(needsLimit ? "--exactly" : "--max", in: 1...Int.max)
         readsCommitted = options.has("--committed")
-        printer = RecordPrinter(
-            details: options.has("--details"),
-            lineForm: ValueForm(
-                separator: options.text("--key-separator").map { Bytes($0) },
-                null: Bytes(options.text("--null") ?? "NULL")))
-        guard let group = options.text("--group") else {
-            membership = nil
-            return
-        }
+        mergesByTime = options.has("--by-time")
+        sought = options.text("--grep").map { Bytes($0) }
+        printer = try RecordPrinter(options)
+        guard let group = options.text("--group") else { return }
         if group.isEmpty { throw UsageError(reason: "--group: a name expected") }
-        if !partitions.isEmpty {
-            throw UsageError(reason: "--partition: a group's members are given theirs")
-        }
-        membership = GroupRead(
-            group: group, topic: topic, start: try Self.groupStart(place), limit: limit,
-            follows: follows, readsCommitted: readsCommitted, printer: printer)
-    }
-
-    /// Nothing is passed over by a group that has just begun.
-    private static func groupStart(_ place: ConsumeStart?) throws(UsageError) -> OffsetQuery {
-        switch place {
-        case .query(let query)?: return query
-        case .offset?:
+        guard case .query(let query) = start else {
             throw UsageError(
                 reason: "--from: a group begins at earliest, latest, or a time; apus group "
-                    + "reset-offsets moves it to an offset")
-        case nil: return .earliest
+                    + "reset-offsets moves it elsewhere")
         }
+        membership = GroupRead(
+            group: group, start: query, limit: limit, follows: follows,
+            readsCommitted: readsCommitted, printer: printer)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        if let membership { return try await membership.run(session) }
-        let selected = try await selectedPartitions(session.cluster)
-        let positions = try await start.offsets(of: selected, session.admin)
-        var ends: [TopicPartition: Offset] = [:]
-        if !follows {
-            ends = try await ConsumeStart.query(readsCommitted ? .latestStable : .latest)
-                .offsets(of: selected, session.admin)
-        }
-        var configuration = ConsumerConfiguration()
-        configuration.readsCommitted = readsCommitted
-        let consumer = Consumer(session.cluster, configuration)
-        let open = positions.filter { partition, position in
-            ends[partition].map { position < $0 } ?? true
-        }
-        await consumer.assign(open)
-        try await read(consumer, Set(open.keys), until: ends, session)
-        return .success
-    }
-
-    private func selectedPartitions(_ cluster: Cluster) async throws -> [TopicPartition] {
-        let known = try await cluster.describe(topics: [topic]).topic(topic)
-        let all = known.partitions.map { TopicPartition(topic: topic, partition: $0.index) }
-        guard let partitions else { return all }
-        let selected = partitions.map { TopicPartition(topic: topic, partition: $0) }
-        if let missing = selected.first(where: { !all.contains($0) }) {
-            throw ClientError.missing(.partition(missing))
-        }
-        return selected
-    }
-
-    /// Reads until each partition has come to its end, or `--max` records have been shown.
-    private func read(
-        _ consumer: Consumer, _ partitions: Set<TopicPartition>,
-        until ends: [TopicPartition: Offset], _ session: ClusterSession
-    ) async throws {
-        var open = partitions
+        let topics = try await matchingTopics(session.cluster)
+        if let membership { return try await membership.run(topics.map(\.name), session) }
+        var read = try await PartitionRead(
+            topics.flatMap(selectedPartitions), from: start, follows: follows || needsLimit,
+            readsCommitted: readsCommitted, session.admin)
+        read.mergesByTime = mergesByTime
         var shown = 0
-        while !open.isEmpty, session.output.isOpen {
-            for var records in try await consumer.poll() {
-                while let record = try records.next() {
-                    if let end = ends[records.partition], record.offset >= end { break }
-                    printer.write(record, of: records.partition, session)
-                    shown += 1
-                    if shown == limit { return }
-                }
-                if let end = ends[records.partition], records.nextOffset >= end {
-                    open.remove(records.partition)
-                    await consumer.drop(records.partition)
-                }
+        while session.output.isOpen, try await read.fetch() {
+            while let (record, partition) = try read.next() {
+                if let sought, !record.contains(sought) { continue }
+                printer.write(record, of: partition, session.output)
+                shown += 1
+                if shown == limit { return .success }
             }
             // Whoever follows wants to see what there is.
             session.output.flush()
+            if needsLimit, session.cluster.clock.monotonic() > session.deadline {
+                throw ClientError.invalid(
+                    "\(shown) of \(limit.text) records came in time; --timeout allows for more")
+            }
         }
+        return .success
     }
 
-    private static let help = """
-        usage: apus consume TOPIC [OPTION]...
+    /// Each once, in the order of their names.
+    private func matchingTopics(_ cluster: Cluster) async throws -> [ClusterMetadata.Topic] {
+        // No topic's name has one of these characters.
+        let patterns = topics.filter { $0.contains { "*?[".contains($0) } }
+        let known = try await cluster.describe(topics: patterns.isEmpty ? topics : nil)
+        var names = Set(
+            try topics.filter { !patterns.contains($0) }.map { try known.topic($0).name })
+        for pattern in patterns {
+            // Safe: fnmatch does not keep the two strings.
+            let found = known.topics.filter {
+                unsafe !$0.isInternal && fnmatch(pattern, $0.name, 0) == 0
+            }
+            if found.isEmpty {
+                throw ClientError.invalid(
+                    "no topic matches \(pattern); write patterns as for files, such as 'orders-*'")
+            }
+            names.formUnion(found.map(\.name))
+        }
+        return known.topics.filter { names.contains($0.name) }
+    }
 
-        Prints the values of a topic's records, one a line, up to where it ends now. It reads for
-        itself, and no offset is stored; with --group it shares the partitions with the other
-        members of a consumer group, and goes on where the group has been.
-
-          --from PLACE         earliest, latest, an offset, or a time such as 2024-05-01T10:30:00Z;
-                               default earliest, with --follow latest
-          --partition N        only this one; may be repeated
-          --max N              stops after N records
-          --follow             goes on with what comes, also after a broker was away for less than
-                               --timeout
-          --group NAME         reads as a member of the group: what others read it does not, and what
-                               has been printed is stored, so that each record is printed at least
-                               once. --from is for partitions of which the group has stored nothing,
-                               default earliest. SIGINT and SIGTERM let it leave; once more ends it
-                               at once. What happens to the group is told on standard error
-          --committed          no record before its transaction is committed, and none of an aborted
-                               one
-          --key-separator TEXT  prints key, TEXT, value
-          --null TEXT          what stands for a key or value that is none; default NULL, which apus
-                               produce takes for none only with --null NULL
-          --details            prints partition, offset, time, key, value and headers
-        \(ClusterOptions.help)
-        """
+    private func selectedPartitions(of topic: ClusterMetadata.Topic) throws -> [TopicPartition] {
+        let all = topic.partitionIDs
+        let selected = partitions.map { TopicPartition(topic: topic.name, partition: $0) }
+        if let missing = selected.first(where: { !all.contains($0) }) {
+            throw ClientError.missing(.partition(missing))
+        }
+        return selected.isEmpty ? all : selected
+    }
 }
 
-/// Where reading begins.
-enum ConsumeStart: Equatable {
-    case query(OffsetQuery)
-    case offset(Offset)
-
-    static let expected =
-        "earliest, latest, an offset, or a time such as 2024-05-01T10:30:00Z"
-
-    /// nil for what is neither. A plain number is an offset.
-    init?(_ text: String) {
-        switch text {
-        case "earliest", "beginning": self = .query(.earliest)
-        case "latest", "end": self = .query(.latest)
-        default:
-            if let number = Int64(text) {
-                guard number >= 0 else { return nil }
-                self = .offset(Offset(number))
-            } else if let time = UTCTime.parse(text) {
-                self = .query(.time(time))
-            } else {
-                return nil
-            }
-        }
-    }
-
-    /// A time after the last record is the end.
-    func offsets(
-        of partitions: [TopicPartition], _ admin: Admin
-    ) async throws -> [TopicPartition: Offset] {
-        var offsets: [TopicPartition: Offset] = [:]
-        var unknown: [TopicPartition] = []
-        switch self {
-        case .offset(let offset): for partition in partitions { offsets[partition] = offset }
-        case .query(let query):
-            for (partition, answer) in try await admin.offsets(of: partitions, at: query) {
-                if let offset = try answer.get() {
-                    offsets[partition] = offset
-                } else {
-                    unknown.append(partition)
-                }
-            }
-        }
-        if !unknown.isEmpty {
-            let ends = try await admin.offsets(of: unknown.sorted(), at: .latest)
-            for (partition, answer) in ends { offsets[partition] = try answer.get() }
-        }
-        return offsets
+extension Record {
+    /// Whether the key, the value or a header holds `text`.
+    fileprivate func contains(_ text: Bytes) -> Bool {
+        func isIn(_ bytes: Bytes?) -> Bool { bytes?.split(at: text) != nil }
+        return isIn(key) || isIn(value) || headers.contains { isIn($0.key) || isIn($0.value) }
     }
 }

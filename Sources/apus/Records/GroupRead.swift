@@ -2,14 +2,13 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// `apus consume --group`: reads a topic as a member of a consumer group, and stores how far it has
+/// `apus consume --group`: reads topics as a member of a consumer group, and stores how far they have
 /// been printed.
 ///
 /// Offsets are stored after the records before them were written to standard output, so each record
 /// is printed at least once by the group. What happens to the group is told on standard error.
 struct GroupRead {
     let group: String
-    let topic: String
     /// Where the group has stored nothing.
     let start: OffsetQuery
     let limit: Int?
@@ -18,14 +17,12 @@ struct GroupRead {
     let printer: RecordPrinter
 
     /// Joins, prints until it is enough or `stop` is made, and leaves.
-    func run(_ session: ClusterSession) async throws -> ExitCode {
-        // A misspelt topic is said before anybody has to rebalance for it.
-        _ = try await session.cluster.describe(topics: [topic]).topic(topic)
+    func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
         var configuration = GroupConsumerConfiguration()
         configuration.consumer.readsCommitted = readsCommitted
         configuration.start = start
         let consumer = GroupConsumer(
-            session.cluster, group: group, topics: [topic], configuration)
+            session.cluster, group: group, topics: topics, configuration)
         session.shell.stop.whenMade { Task { await consumer.interrupt() } }
         do {
             let shown = try await read(consumer, session)
@@ -76,7 +73,7 @@ struct GroupRead {
         _ session: ClusterSession
     ) async throws {
         let new = assignment.positions.keys.filter { progress.ends[$0] == nil }.sorted()
-        let place = ConsumeStart.query(readsCommitted ? .latestStable : .latest)
+        let place = RecordPlace.query(readsCommitted ? .latestStable : .latest)
         // The session's own time may be over long since.
         let ends = try await place.offsets(of: new, Admin(session.cluster))
         progress.ends.merge(ends) { known, _ in known }
@@ -89,7 +86,7 @@ struct GroupRead {
         let partition = records.partition
         while let record = try records.next() {
             if progress.isBehindEnd(record.offset, of: partition) { break }
-            printer.write(record, of: partition, session)
+            printer.write(record, of: partition, session.output)
             progress.printed(record.offset, of: partition)
             if progress.isEnough || session.shell.stop.isMade { return }
         }
@@ -103,20 +100,20 @@ struct GroupRead {
                 "offset \(offset) of partition \(partition) is not there any more; reads from "
                     + "\(position)", session)
         }
-        let numbers = assignment.positions.keys.sorted().map { "\($0.partition)" }
+        let topics = Dictionary(grouping: assignment.positions.keys.sorted(), by: \.topic).map {
+            topic, partitions in
+            "\(topic) \(partitions.map { "\($0.partition)" }.joined(separator: ","))"
+        }
         let share =
-            numbers.isEmpty
-            ? "no partition of \(topic): others read them all"
-            : "\(topic) \(numbers.joined(separator: ","))"
+            topics.isEmpty
+            ? "no partition: others read them all" : topics.sorted().joined(separator: " and ")
         tell(
             "generation \(assignment.generation), member \(assignment.memberID) reads \(share)",
             session)
     }
 
     private func tell(_ sentence: String, _ session: ClusterSession) {
-        session.output.flush()
-        session.shell.errors.write("apus: group \"\(group)\": \(sentence)".printable + "\n")
-        session.shell.errors.flush()
+        session.note("group \"\(group)\": \(sentence)")
     }
 }
 

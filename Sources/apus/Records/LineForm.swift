@@ -1,11 +1,14 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusSecurity
 
 /// How a line becomes a record.
 struct LineForm {
-    struct NoSeparator: Error { let separator: String }
+    /// What is wrong with a line.
+    struct Malformed: Error { let reason: String }
 
+    private let isJSON: Bool
     private let separator: String?
     private let separatorBytes: Bytes
     private let null: Bytes?
@@ -13,6 +16,8 @@ struct LineForm {
     private let partition: PartitionIndex?
 
     init(_ options: Options) throws(UsageError) {
+        try options.refuse("--from-json", with: "--key-separator", "--null")
+        isJSON = options.has("--from-json")
         separator = options.text("--key-separator")
         if separator == "" { throw UsageError(reason: "--key-separator needs some text") }
         separatorBytes = Bytes(separator ?? "")
@@ -21,17 +26,55 @@ struct LineForm {
         partition = try options.number("--partition", in: 0...Int32.max).map { PartitionIndex($0) }
     }
 
-    func record(_ line: Bytes) throws(NoSeparator) -> ProducerRecord {
+    func record(_ line: Bytes) throws(Malformed) -> ProducerRecord {
+        if isJSON { return try record(json: line) }
         var key: Bytes?
         var value = line
         if let separator {
             guard let parts = line.split(at: separatorBytes) else {
-                throw NoSeparator(separator: separator)
+                throw Malformed(reason: "has no \"\(separator)\" between key and value")
             }
             key = parts.before == null ? nil : parts.before
             value = parts.after
         }
         return ProducerRecord(
             key: key, value: value == null ? nil : value, headers: headers, partition: partition)
+    }
+
+    private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
+        let object: JSONValue
+        do { object = try JSONValue(line) } catch { throw Malformed(reason: "is \(error)") }
+        // A forgotten value must not become a tombstone.
+        guard let value = object["value"] else { throw Malformed(reason: "has no \"value\"") }
+        var record = ProducerRecord(
+            key: try bytes(object["key"] ?? .null), value: try bytes(value), partition: partition)
+        let wrongHeaders = Malformed(reason: "has headers that are not [[name, value], ...]")
+        guard let pairs = (object["headers"] ?? .array([])).elements else { throw wrongHeaders }
+        for pair in pairs {
+            guard let parts = pair.elements, parts.count == 2, let name = try bytes(parts[0]) else {
+                throw wrongHeaders
+            }
+            record.headers.append(RecordHeader(key: name, value: try bytes(parts[1])))
+        }
+        record.headers += headers
+        if let time = object["timestamp"] {
+            guard case .number(let digits) = time, let milliseconds = Int64(digits),
+                milliseconds >= -1
+            else {
+                throw Malformed(reason: "has a timestamp that is not milliseconds since 1970")
+            }
+            record.timestamp = milliseconds < 0 ? nil : Timestamp(milliseconds)
+        }
+        return record
+    }
+
+    private func bytes(_ value: JSONValue) throws(Malformed) -> Bytes? {
+        if value == .null { return nil }
+        if let text = value.text { return Bytes(text) }
+        if let digits = value["base64"]?.text, let bytes = Base64.decode(digits) {
+            return Bytes(bytes)
+        }
+        throw Malformed(
+            reason: "has a key or value that is not a string, null or {\"base64\": ...}")
     }
 }

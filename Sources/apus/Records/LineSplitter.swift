@@ -52,7 +52,7 @@ extension Bytes {
     func split(at separator: Bytes) -> (before: Bytes, after: Bytes)? {
         guard count >= separator.count else { return nil }
         for start in 0...(count - separator.count)
-        where slice(start..<start + separator.count) == separator {
+        where (0..<separator.count).allSatisfy({ self[start + $0] == separator[$0] }) {
             return (slice(0..<start), slice(start + separator.count..<count))
         }
         return nil

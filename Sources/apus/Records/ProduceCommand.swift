@@ -4,45 +4,57 @@ internal import ApusRecordFormat
 
 /// `apus produce`: each line of standard input becomes a record.
 struct ProduceCommand: ClusterCommand {
-    static let options = [
-        Option("--key-separator", "TEXT"), Option("--null", "TEXT"), Option("--partition", "N"),
-        Option("--header", "NAME=VALUE", repeats: true), Option("--acks", "0|1|all"),
-        Option("--compression", "CODEC"), Option("--batch-size", "BYTES"), Option("--linger", "T"),
-    ]
+    static let help = """
+        usage: apus produce TOPIC [OPTION]...
 
-    static func run(_ arguments: ArraySlice<String>, _ shell: Shell) async -> ExitCode {
-        await ClusterRun(name: "apus produce", help: help).run(self, arguments, shell)
-    }
+        Each line of standard input becomes a record. A broker that restarts is waited
+        for, up to --timeout after a record was read (here by default 2m). With --acks
+        all, what is sent again is written once.
+
+          -K, --key-separator TEXT
+                                  a line is key, TEXT, value; else it is the value
+          --null TEXT             a key or value that is TEXT is null, as in a
+                                  tombstone
+          --from-json             lines are objects as consume --json prints them; key,
+                                  value, headers and timestamp are taken
+          -H, --header NAME=VALUE
+                                  for each record; may be repeated
+          -p, --partition N       else the key's own, as Kafka's clients choose it
+          -v, --details           prints the partition and offset of each line
+          --acks 0|1|all          who must have a record: nobody, the leader, or all
+                                  replicas in sync; default all
+          -z, --compression CODEC
+                                  none, gzip, snappy, lz4 or zstd; default none
+          --batch-size BYTES      a batch goes out at this size; default 262144
+          --linger T              or at this age; default 5ms
+
+          $ echo 17:paid | apus produce orders -K : --details
+          $ cat saved.json | apus produce orders --from-json
+
+        """
+
+    static let options =
+        ProducerConfiguration.options + [
+            .topicOperand, Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
+            Option("--partition", "N", or: ["-p"]),
+            Option("--header", "NAME=VALUE", repeats: true, or: ["-H"]),
+            Option("--acks", "0|1|all"),
+            Option("--linger", "T"), Option("--from-json"), Option("--details", or: ["-v"]),
+        ]
 
     private let topic: String
     private let configuration: ProducerConfiguration
     private let form: LineForm
 
     init(_ options: Options) throws(UsageError) {
+        if options.operands.count > 1 {
+            throw UsageError(
+                reason: "records come from standard input: echo TEXT | apus produce TOPIC")
+        }
         topic = try options.operand("TOPIC")
         form = try LineForm(options)
-        var configuration = ProducerConfiguration()
-        let acks = try options.value("--acks", expecting: "0, 1 or all") { text in
-            Self.acknowledgements[text]
-        }
-        configuration.acks = acks ?? configuration.acks
-        let codecs = Compression.allCases.map(\.description).joined(separator: ", ")
-        let codec = try options.value("--compression", expecting: "one of \(codecs)") { text in
-            Compression(name: text)
-        }
-        configuration.compression = codec ?? configuration.compression
-        configuration.batchBytes =
-            try options.number("--batch-size", in: 1...(1 << 30)) ?? configuration.batchBytes
-        configuration.lingerMilliseconds =
-            try options.timeSpan("--linger") ?? configuration.lingerMilliseconds
-        configuration.deliveryMilliseconds =
-            try options.timeSpan("--timeout") ?? configuration.deliveryMilliseconds
-        self.configuration = configuration
+        configuration = try ProducerConfiguration(options)
     }
-
-    private static let acknowledgements: [String: ProducerConfiguration.Acknowledgement] = [
-        "0": .none, "1": .leader, "all": .all, "-1": .all,
-    ]
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let producer = Producer(session.cluster, configuration)
@@ -69,23 +81,26 @@ struct ProduceCommand: ClusterCommand {
         if report.failed > 0 { text += ", \(report.failed) failed" }
         session.output.write(text + "\n")
     }
+}
 
-    private static let help = """
-        usage: apus produce TOPIC [OPTION]...
+extension ProducerConfiguration {
+    /// What both `produce` and `copy` take.
+    static let options = [
+        Option("--compression", "CODEC", or: ["-z"]), Option("--batch-size", "BYTES"),
+    ]
 
-        Each line of standard input becomes a record of the topic. Says how many were acknowledged. A
-        broker that restarts is waited for, up to --timeout after a record was read, here by default
-        2m; with --acks all what is sent again is written once.
-
-          --key-separator TEXT  a line is key, TEXT, value; else it is the value, without a key
-          --null TEXT          a key or value that is TEXT is none: a tombstone in a compacted topic
-          --header NAME=VALUE  beside each record; may be repeated
-          --partition N        else the key's own, as Kafka's clients have it
-          --acks 0|1|all       who must have a record before it counts: nobody, the leader, all
-                               replicas in sync; default all
-          --compression CODEC  none, gzip, snappy, lz4 or zstd; default none
-          --batch-size BYTES, --linger T    a batch goes out when it is so large (262144) or so old
-                               (5ms)
-        \(ClusterOptions.help)
-        """
+    init(_ options: Options) throws(UsageError) {
+        self.init()
+        let levels: [String: Acknowledgement] = ["0": .none, "1": .leader, "all": .all, "-1": .all]
+        acks = try options.value("--acks", expecting: "0, 1 or all") { levels[$0] } ?? acks
+        let codecs = Compression.allCases.map(\.description).joined(separator: ", ")
+        compression =
+            try options.value("--compression", expecting: "one of \(codecs)") {
+                Compression(name: $0)
+            } ?? compression
+        batchBytes = try options.number("--batch-size", in: 1...(1 << 30)) ?? batchBytes
+        lingerMilliseconds = try options.timeSpan("--linger") ?? lingerMilliseconds
+        deliveryMilliseconds = try options.timeSpan("--timeout") ?? deliveryMilliseconds
+        keepsReceipts = options.has("--details")
+    }
 }

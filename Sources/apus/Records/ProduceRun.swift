@@ -26,6 +26,7 @@ struct ProduceRun {
     /// Sends lines until the input ends, or it makes no sense to go on.
     mutating func sendAll() async {
         do {
+            try await createTopicIfMissing()
             while true {
                 let piece = try await session.shell.input.read()
                 if await sayFailures().isUnreachable {
@@ -56,16 +57,43 @@ struct ProduceRun {
         var records: [ProducerRecord] = []
         var problem: ClientError?
         for line in try ended(by: piece) {
-            do throws(LineForm.NoSeparator) { records.append(try form.record(line)) } catch {
-                problem = notSent(
-                    after: sent + records.count,
-                    "has no \"\(error.separator)\" between key and value")
+            do throws(LineForm.Malformed) { records.append(try form.record(line)) } catch {
+                problem = notSent(after: sent + records.count, error.reason)
                 break
             }
         }
         try await producer.send(records, to: topic)
         sent += records.count
+        if producer.configuration.keepsReceipts { await writeReceipts() }
         if let problem { throw problem }
+    }
+
+    /// Says so if the topic is new: its name may be misspelt.
+    private func createTopicIfMissing() async throws {
+        do {
+            _ = try await session.cluster.describe(topics: [topic]).topic(topic)
+        } catch ClientError.missing {
+            try await producer.send([], to: topic)
+            session.note("topic \"\(topic)\" did not exist and was created")
+        }
+    }
+
+    /// Waits for the lines sent so far, and says where each went.
+    private func writeReceipts() async {
+        _ = await producer.flush()
+        for receipt in await producer.takeReceipts() {
+            if session.usesJSON {
+                var object = JSONObject(session.output)
+                object.add("line", Int64(receipt.number))
+                object.add(receipt.partition)
+                object.add("offset", receipt.offset?.rawValue)
+                object.end()
+            } else {
+                session.output.write(
+                    "line \(receipt.number): \(receipt.partition) offset \(receipt.offset.text)\n")
+            }
+        }
+        session.output.flush()
     }
 
     private mutating func ended(by piece: Bytes) throws -> [Bytes] {
@@ -76,7 +104,7 @@ struct ProduceRun {
     }
 
     private func notSent(after line: Int, _ reason: String) -> ClientError {
-        .invalid("line \(line + 1) \(reason); it and those after it were not sent")
+        .invalid("line \(line + 1) \(reason); correct it, then send it and those after it again")
     }
 
     // MARK: Complaints

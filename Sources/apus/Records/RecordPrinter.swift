@@ -1,37 +1,97 @@
-internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// Prints records as `apus consume` was told to.
 struct RecordPrinter {
-    /// Partition, offset, time, key, value and headers.
-    let details: Bool
-    let lineForm: ValueForm
+    /// By kcat's letters; `%d` is not kcat's.
+    private enum Field: Character {
+        case topic = "t"
+        case partition = "p"
+        case offset = "o"
+        case key = "k"
+        case keySize = "K"
+        case value = "s"
+        case valueSize = "S"
+        case timestamp = "T"
+        case date = "d"
+        case headers = "h"
+    }
 
-    func write(_ record: Record, of partition: TopicPartition, _ session: ClusterSession) {
-        if session.usesJSON {
-            session.output.writeJSON(record, of: partition)
-        } else if details {
-            session.output.write("\(partition) ")
-            session.output.writePlain(record)
+    private enum Part {
+        case text(Bytes)
+        case field(Field)
+        case json
+        case details
+    }
+
+    private let parts: [Part]
+    /// What stands for a key or value that is null.
+    private let null: Bytes
+
+    init(_ options: Options) throws(UsageError) {
+        try options.refuse("--format", with: "--json", "--details", "--key-separator")
+        null = Bytes(options.text("--null") ?? "NULL")
+        if options.has("--json") {
+            parts = [.json]
+        } else if options.has("--details") {
+            parts = [.details]
+        } else if let separator = options.text("--key-separator") {
+            parts = [.field(.key), .text(Bytes(separator)), .field(.value), .text(Bytes("\n"))]
         } else {
-            lineForm.write(record, session.output)
+            parts = try Self.parse(options.text("--format") ?? "%s\n")
         }
     }
-}
 
-/// A record as a line: what `apus produce` takes, with `--key-separator` and `--null` given to
-/// both.
-struct ValueForm {
-    let separator: Bytes?
-    let null: Bytes
-
-    func write(_ record: Record, _ output: Output) {
-        if let separator {
-            output.write(record.key ?? null)
-            output.write(separator)
+    private static func parse(_ format: String) throws(UsageError) -> [Part] {
+        let escapes: [Substring: String] = [
+            "\\n": "\n", "\\r": "\r", "\\t": "\t", "\\\\": "\\", "%%": "%",
+        ]
+        let wrong = UsageError(
+            reason: "--format \(format): text with %t %p %o %k %K %s %S %T %d or %h expected")
+        guard format.contains(where: { $0 == "%" }) else { throw wrong }
+        var parts: [Part] = []
+        var rest = format[...]
+        while let first = rest.first {
+            var piece = rest.prefix(2)
+            if let text = escapes[piece] {
+                parts.append(.text(Bytes(text)))
+            } else if first == "%" {
+                guard let field = piece.last.flatMap(Field.init) else { throw wrong }
+                parts.append(.field(field))
+            } else {
+                piece = rest[..<rest.dropFirst().prefix { $0 != "%" && $0 != "\\" }.endIndex]
+                parts.append(.text(Bytes(String(piece))))
+            }
+            rest = rest[piece.endIndex...]
         }
-        output.write(record.value ?? null)
-        output.write(UInt8(ascii: "\n"))
+        return parts
+    }
+
+    func write(_ record: Record, of partition: TopicPartition, _ output: Output) {
+        for part in parts {
+            switch part {
+            case .text(let text): output.write(text)
+            case .field(.topic): output.write(partition.topic)
+            case .field(.partition): output.write(Int64(partition.partition.rawValue))
+            case .field(.offset): output.write(record.offset.rawValue)
+            case .field(.key): output.write(record.key ?? null)
+            case .field(.keySize): output.write(Int64(record.key?.count ?? -1))
+            case .field(.value): output.write(record.value ?? null)
+            case .field(.valueSize): output.write(Int64(record.value?.count ?? -1))
+            case .field(.timestamp): output.write(record.timestamp.rawValue)
+            case .field(.date): output.write(UTCTime.text(record.timestamp))
+            case .field(.headers):
+                for (number, header) in record.headers.enumerated() {
+                    if number > 0 { output.write(UInt8(ascii: ",")) }
+                    output.write(header.key)
+                    output.write(UInt8(ascii: "="))
+                    output.write(header.value ?? null)
+                }
+            case .json: output.writeJSON(record, of: partition)
+            case .details:
+                output.write("\(partition) ")
+                output.writePlain(record)
+            }
+        }
     }
 }

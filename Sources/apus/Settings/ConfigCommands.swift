@@ -5,28 +5,11 @@ internal import ApusPrimitives
 enum ConfigCommands {
     static var family: CommandFamily {
         CommandFamily(
-            name: "apus config",
+            word: "config",
             commands: [
                 ("get", ConfigGet.self), ("set", ConfigSet.self), ("unset", ConfigUnset.self),
-            ], help: help)
+            ])
     }
-
-    private static let help = """
-        usage: apus config get OWNER [--all] [NAME]...
-               apus config set OWNER NAME=VALUE...
-               apus config unset OWNER NAME...
-
-        OWNER                  one of
-          --topic TOPIC
-          --broker ID
-          --all-brokers        what holds for brokers without a value of their own
-          --group GROUP        of the new consumer protocol
-        get                    what is set there; with --all, or by name, also what it has from elsewhere
-        set                    all that are named, or none. Times may have units: retention.ms=7d
-        unset                  back to what holds for all
-
-        \(ClusterOptions.help)
-        """
 }
 
 extension SettingOwner {
@@ -52,6 +35,16 @@ extension SettingOwner {
 
 /// `apus config get`.
 struct ConfigGet: ClusterCommand {
+    static let help = """
+        usage: apus config get OWNER [--all] [NAME]...
+
+        Shows what is set there; with --all, or by name, also what it inherits. OWNER
+        is --topic TOPIC, --broker ID, --all-brokers or --group GROUP.
+
+          $ apus config get --topic orders --all
+
+        """
+
     static let options = SettingOwner.options + [Option("--all")]
 
     private let owner: SettingOwner
@@ -67,10 +60,10 @@ struct ConfigGet: ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let known = try await session.admin.settings(of: owner)
         if let unknown = names.subtracting(known.map(\.name)).min() {
-            let meant = NearestName.find(unknown, among: known.map(\.name))
+            let meant = unknown.suggestion(among: known.map(\.name))
             throw ClientError.invalid(
                 "\(owner) has no setting called \(unknown)"
-                    + (meant.map { "; did you mean \($0)?" } ?? ""))
+                    + (meant.isEmpty ? "; --all shows which there are" : meant))
         }
         let shown = known.filter { setting in
             names.isEmpty ? showsAll || setting.source == .own : names.contains(setting.name)
@@ -106,6 +99,16 @@ extension Setting.Source {
 
 /// `apus config set`.
 struct ConfigSet: ClusterCommand {
+    static let help = """
+        usage: apus config set OWNER NAME=VALUE...
+
+        Sets all that are named, or none. Times may have units. OWNER is --topic TOPIC,
+        --broker ID, --all-brokers or --group GROUP.
+
+          $ apus config set --topic orders retention.ms=7d
+
+        """
+
     static let options = SettingOwner.options
 
     private let owner: SettingOwner
@@ -114,10 +117,7 @@ struct ConfigSet: ClusterCommand {
     init(_ options: Options) throws(UsageError) {
         owner = try SettingOwner(options)
         values = try options.operands("NAME=VALUE").map { text throws(UsageError) in
-            let (name, value) = try Options.pair(text)
-            // As people write them; the cluster knows milliseconds only.
-            let time = name.hasSuffix(".ms") ? TimeSpan.milliseconds(value) : nil
-            return (name, time.map { "\($0)" } ?? value)
+            Options.setting(try Options.pair(text))
         }
     }
 
@@ -130,6 +130,16 @@ struct ConfigSet: ClusterCommand {
 
 /// `apus config unset`.
 struct ConfigUnset: ClusterCommand {
+    static let help = """
+        usage: apus config unset OWNER NAME...
+
+        Goes back to the inherited values. OWNER is --topic TOPIC, --broker ID,
+        --all-brokers or --group GROUP.
+
+          $ apus config unset --topic orders retention.ms
+
+        """
+
     static let options = SettingOwner.options
 
     private let owner: SettingOwner

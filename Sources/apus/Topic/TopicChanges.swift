@@ -3,9 +3,21 @@ internal import ApusPrimitives
 
 /// `apus topic create`.
 struct TopicCreate: ClusterCommand {
+    static let help = """
+        usage: apus topic create TOPIC [OPTION]...
+
+          --partitions N, --replication-factor N
+                                  else the cluster's defaults
+          --config NAME=VALUE     a setting; may be repeated; times may have units
+          --if-not-exists         a topic that exists is no failure, and stays as it is
+
+          $ apus topic create orders --partitions 6 --config retention.ms=7d
+
+        """
+
     static let options = [
-        Option("--partitions", "N"), Option("--replication-factor", "N"),
-        Option("--config", "NAME=VALUE", repeats: true), Option("--if-not-exists"),
+        Option("--partitions", "N"), Option("--replication-factor", "N", or: ["--replicas"]),
+        Option("--config", "NAME=VALUE", repeats: true), Option("--if-not-exists"), .topicOperand,
     ]
 
     private let topic: NewTopic
@@ -16,7 +28,7 @@ struct TopicCreate: ClusterCommand {
             name: try options.operand("TOPIC"),
             partitions: try options.number("--partitions", in: 1...Int32.max),
             replicationFactor: try options.number("--replication-factor", in: 1...Int16.max),
-            settings: try options.pairs("--config"))
+            settings: try options.pairs("--config").map(Options.setting))
         mayExist = options.has("--if-not-exists")
     }
 
@@ -60,10 +72,23 @@ struct TopicCreate: ClusterCommand {
 /// `apus topic alter`: partitions first, then settings. Not one step for the cluster: what was done
 /// before a failure stays. The number of replicas is changed by itself, as `apus partition reassign` does it.
 struct TopicAlter: ClusterCommand {
+    static let help = """
+        usage: apus topic alter TOPIC OPTION...
+
+          --partitions N          so many in all; keys may go to other partitions then
+          --config NAME=VALUE, --delete-config NAME
+                                  may be repeated
+          --replicas N            shows which brokers would get replicas, and does it
+                                  with --execute
+
+          $ apus topic alter orders --partitions 12
+
+        """
+
     static let options = [
         Option("--partitions", "N"), Option("--config", "NAME=VALUE", repeats: true),
         Option("--delete-config", "NAME", repeats: true), Option("--replicas", "N"),
-        Option("--execute"),
+        Option("--execute"), .topicOperand,
     ]
 
     private let topic: String
@@ -76,7 +101,9 @@ struct TopicAlter: ClusterCommand {
         topic = try options.operand("TOPIC")
         partitions = try options.number("--partitions", in: 1...Int32.max)
         changes =
-            try options.pairs("--config").map { .set(name: $0.name, value: $0.value) }
+            try options.pairs("--config").map(Options.setting).map {
+                .set(name: $0.name, value: $0.value)
+            }
             + options.texts("--delete-config").map { .reset(name: $0) }
         replicas = try options.number("--replicas", in: 1...Int16.max)
         executes = options.has("--execute")
@@ -97,9 +124,7 @@ struct TopicAlter: ClusterCommand {
             var wish = ReassignmentPlan.Wish()
             wish.count = Int(replicas)
             let known = try await session.cluster.describe(topics: nil, by: session.deadline)
-            let partitions = try known.topic(topic).partitions.map {
-                TopicPartition(topic: topic, partition: $0.index)
-            }
+            let partitions = try known.topic(topic).partitionIDs
             let plan = try ReassignmentPlan(
                 wish, for: partitions, in: try await session.replicas(in: known.topics),
                 try await session.admin.brokers())
@@ -140,37 +165,5 @@ extension SettingChange {
         switch self {
         case .set(let name, _), .reset(let name): name
         }
-    }
-}
-
-/// `apus topic delete`.
-struct TopicDelete: ClusterCommand {
-    static let options: [Option] = []
-
-    private let topics: [String]
-
-    init(_ options: Options) throws(UsageError) { topics = try options.operands("TOPIC") }
-
-    func run(_ session: ClusterSession) async throws -> ExitCode {
-        var code = ExitCode.success
-        for topic in topics {
-            do {
-                try await session.admin.delete(topic: topic)
-                write(topic, session)
-            } catch {
-                code = code.combined(with: session.say(error))
-            }
-        }
-        return code
-    }
-
-    private func write(_ topic: String, _ session: ClusterSession) {
-        guard session.usesJSON else {
-            return session.output.write("topic \(topic) deleted\n")
-        }
-        var object = JSONObject(session.output)
-        object.add("topic", topic)
-        object.add("deleted", true)
-        object.end()
     }
 }

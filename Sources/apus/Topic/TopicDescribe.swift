@@ -3,7 +3,18 @@ internal import ApusPrimitives
 
 /// `apus topic describe`.
 struct TopicDescribe: ClusterCommand {
-    static let options = [Option("--all-settings")]
+    static let help = """
+        usage: apus topic describe TOPIC... [OPTION]...
+
+        Shows a topic's settings, and leader, replicas and offsets of each partition.
+
+          --all-settings          those that hold for all topics, too
+
+          $ apus topic describe orders
+
+        """
+
+    static let options = [.topicOperand, Option("--all-settings")]
 
     private let topics: [String]
     private let showsAllSettings: Bool

@@ -3,42 +3,108 @@ internal import ApusPrimitives
 
 /// `apus topic list`.
 struct TopicList: ClusterCommand {
-    static let options = [Option("--internal")]
+    static let help = """
+        usage: apus topic list [OPTION]...
+
+        Lists topics. RECORDS counts offsets, SIZE is the bytes of one replica on disk,
+        PER-MINUTE counts from the first record with a timestamp in the last minute,
+        and LAG is that of the slowest group. A dash means not known.
+
+          --internal              the cluster's own topics, too
+          --names                 names only, one a line; asks the cluster far less
+          --sort COLUMN           by a column's name; the largest number first
+          --human                 rounds: 1.2M, 3.4 GiB
+          --watch                 again every two seconds
+
+          $ apus topic list --sort size --human
+
+        """
+
+    static let options = [Option("--internal"), Option("--names")] + Listing<Row>.options
+
+    private struct Row {
+        let topic: ClusterMetadata.Topic
+        let records: Int64?
+        let size: Int64?
+        let lastMinute: Int64?
+        let worstLag: Int64?
+    }
 
     private let showsInternal: Bool
+    private let showsNamesOnly: Bool
+    private let listing: Listing<Row>
 
     init(_ options: Options) throws(UsageError) {
         try options.expectNoOperands()
+        try options.refuse("--names", with: "--json", "--sort")
         showsInternal = options.has("--internal")
+        showsNamesOnly = options.has("--names")
+        listing = try Listing(
+            options,
+            [
+                .init("TOPIC", "topic") { .text($0.topic.name) },
+                .init(nil, "id") { .text($0.topic.id == .zero ? nil : $0.topic.id.description) },
+                .init("PARTITIONS", "partitions") { .number(Int64($0.topic.partitions.count)) },
+                .init("REPLICAS", "replicationFactor") {
+                    .number(Int64($0.topic.replicationFactor))
+                },
+                .init(nil, "internal") { .flag($0.topic.isInternal) },
+                .init("RECORDS", "records") { .count($0.records) },
+                .init("SIZE", "bytes") { .bytes($0.size) },
+                .init("PER-MINUTE", "recordsLastMinute") { .count($0.lastMinute) },
+                .init("LAG", "worstLag") { .count($0.worstLag) },
+            ])
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let topics = try await session.cluster.describe(topics: nil, by: session.deadline).topics
             .filter { showsInternal || !$0.isInternal }
-        if session.usesJSON {
-            for topic in topics { write(topic, session.output) }
-            return .success
+        if showsNamesOnly {
+            for topic in topics { session.output.write(topic.name.printable + "\n") }
+        } else {
+            listing.write(try await rows(topics, session), session)
         }
-        var table = Table(["TOPIC", "PARTITIONS", "REPLICAS"], rightAligned: [1, 2])
-        for topic in topics {
-            table.add([topic.name, "\(topic.partitions.count)", "\(topic.replicationFactor)"])
-        }
-        table.write(to: session.output)
         return .success
     }
 
-    private func write(_ topic: ClusterMetadata.Topic, _ output: Output) {
-        var object = JSONObject(output)
-        object.add("topic", topic.name)
-        object.add("id", topic.id == .zero ? nil : topic.id.description)
-        object.add("partitions", Int64(topic.partitions.count))
-        object.add("replicationFactor", Int64(topic.replicationFactor))
-        object.add("internal", topic.isInternal)
-        object.end()
+    private func rows(_ topics: [ClusterMetadata.Topic], _ session: ClusterSession) async throws
+        -> [Row]
+    {
+        let minuteAgo = Timestamp(session.cluster.clock.wall().rawValue - 60_000)
+        let starts = try await session.knownOffsets(of: topics, at: .earliest)
+        let recent = try await session.knownOffsets(of: topics, at: .time(minuteAgo))
+        let ends = try await session.knownOffsets(of: topics, at: .latest)
+        var sizes: [TopicPartition: Int64] = [:]
+        for directory in try await session.admin.logDirectories().elements {
+            sizes.merge(directory.sizes, uniquingKeysWith: max)
+        }
+        var worstLags: [String: Int64] = [:]
+        for group in try await session.admin.listGroups().groups {
+            let lags = await session.lags(of: group.id, ends: ends)
+            worstLags.merge(lags.compactMapValues { $0 }, uniquingKeysWith: max)
+        }
+        return topics.map { topic in
+            func records(since places: [TopicPartition: Offset?]) -> Int64? {
+                topic.partitionIDs.total { partition in
+                    guard let place = places[partition], let end = ends[partition] else {
+                        return nil
+                    }
+                    return Offset.count(from: place ?? end, to: end)
+                }
+            }
+            return Row(
+                topic: topic, records: records(since: starts),
+                size: topic.partitionIDs.total { sizes[$0] },
+                lastMinute: records(since: recent), worstLag: worstLags[topic.name])
+        }
     }
 }
 
 extension ClusterMetadata.Topic {
+    var partitionIDs: [TopicPartition] {
+        partitions.map { TopicPartition(topic: name, partition: $0.index) }
+    }
+
     /// How many replicas its partitions have; the least, where they differ.
     var replicationFactor: Int { partitions.map(\.replicas.count).min() ?? 0 }
 }

@@ -3,6 +3,18 @@ internal import ApusPrimitives
 
 /// `apus transaction abort`: shows what would be aborted, and with `--execute` aborts it.
 struct TransactionAbort: ClusterCommand {
+    static let help = """
+        usage: apus transaction abort ID...|--hanging [--execute]
+
+        Aborts open transactions, and fences the producers with these ids.
+
+          --hanging               all that no coordinator knows
+          --execute               does it; without it nothing is changed
+
+          $ apus transaction abort billing --execute
+
+        """
+
     static let options = [Option("--hanging"), Option("--execute")]
 
     /// nil for all that hang.

@@ -3,6 +3,15 @@ internal import ApusPrimitives
 
 /// `apus transaction describe`: since when a transaction is open, and where.
 struct TransactionDescribe: ClusterCommand {
+    static let help = """
+        usage: apus transaction describe ID...
+
+        Shows producer and timeout, since when the transaction is open, and where.
+
+          $ apus transaction describe billing
+
+        """
+
     static let options: [Option] = []
 
     private let ids: [String]

@@ -3,6 +3,20 @@ internal import ApusPrimitives
 
 /// `apus transaction list`.
 struct TransactionList: ClusterCommand {
+    static let help = """
+        usage: apus transaction list [OPTION]...
+
+        Lists transactional ids with state and producer.
+
+          --state STATE           only those in this state: Ongoing, CompleteCommit,
+                                  ...
+          --hanging               instead: open transactions that no coordinator knows;
+                                  consumers of committed records wait for them
+
+          $ apus transaction list --state Ongoing
+
+        """
+
     static let options = [Option("--state", "STATE"), Option("--hanging")]
 
     private static let known = [

@@ -1,0 +1,40 @@
+internal import ApusClient
+internal import ApusWireProtocol
+
+extension ClientError {
+    /// What to do about it with `apus`; nil if the error says so itself, or nothing is known.
+    var advice: String? {
+        switch self {
+        case .missing(.topic): "apus topic list shows which there are"
+        case .missing(.partition): "apus topic describe shows which there are"
+        case .missing(.group): "apus group list shows which there are"
+        case .missing(.transaction): "apus transaction list shows which there are"
+        case .loginFailed: "--command-config FILE names the settings"
+        case .timedOut: "apus cluster shows whether it is healthy"
+        case .refused(let refusal): ErrorCode(rawValue: refusal.code)?.advice
+        default: nil
+        }
+    }
+}
+
+extension ErrorCode {
+    fileprivate var advice: String? {
+        switch self {
+        case .topicAlreadyExists: "choose another name, or add --if-not-exists"
+        case .invalidPartitions: "apus topic describe shows how many it has"
+        case .invalidReplicationFactor, .brokerNotAvailable, .brokerIdNotRegistered:
+            "apus broker list shows which brokers there are"
+        case .invalidConfig: "apus config get --all shows names and values"
+        case .messageTooLarge: "raise the topic's max.message.bytes, or lower --batch-size"
+        case .offsetOutOfRange: "apus topic describe shows which offsets there are"
+        case .notEnoughReplicas, .leaderNotAvailable: "apus cluster shows what is wrong"
+        case .topicAuthorizationFailed: "an operator allows it with apus acl add --topic"
+        case .groupAuthorizationFailed: "an operator allows it with apus acl add --group"
+        case .clusterAuthorizationFailed: "an operator allows it with apus acl add --cluster"
+        case .transactionalIdAuthorizationFailed:
+            "an operator allows it with apus acl add --transactional-id"
+        case .securityDisabled: "set authorizer.class.name on every node"
+        default: nil
+        }
+    }
+}

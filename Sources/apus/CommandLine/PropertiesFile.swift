@@ -1,0 +1,1 @@
+../../Server/Runtime/Configuration/PropertiesFile.swift

@@ -1,0 +1,174 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// `apus copy`: appends the committed records of one topic to another, in any two clusters.
+struct CopyCommand: ClusterCommand {
+    static let help = """
+        usage: apus copy TOPIC [TARGET] [OPTION]...
+
+        Copies committed records with keys, headers and timestamps; offsets are new. A
+        missing target is created with the source's partitions and settings, except
+        those about replicas, tiered storage, formats and timestamps. Records keep
+        their partition if both topics have equally many.
+        A new target has its cluster's default replication factor.
+
+          --to HOST:PORT          the target's cluster; else the source's
+          --to-config FILE        client settings for the target's cluster
+          --from PLACE            as for consume; default earliest
+          --follow                goes on with what comes
+          --append                also if the target has records already
+          -z, --compression CODEC
+                                  none, gzip, snappy, lz4 or zstd; default none
+          --batch-size BYTES      a batch goes out at this size; default 262144
+
+          $ apus copy orders orders-backup
+          $ apus copy orders -b old-kafka:9092 --to localhost:9092 -z zstd
+
+        """
+
+    static let options =
+        ProducerConfiguration.options + [
+            Option("--to", "HOST:PORT"), Option("--to-config", "FILE"), Option("--from", "PLACE"),
+            Option("--follow"), Option("--append"),
+        ]
+
+    /// Not given to a new topic: they fit the source's brokers only, or would refuse or replace old timestamps.
+    private static let unfitSettings = [
+        "min.insync.", "leader.", "follower.", "remote.", "local.", "message.timestamp.",
+        "message.format.",
+    ]
+
+    private let source: String
+    private let target: String
+    private let servers: BootstrapServers?
+    private let file: String?
+    private let timeout: Int64?
+    private let start: RecordPlace
+    private let follows: Bool
+    private let appends: Bool
+    private let configuration: ProducerConfiguration
+
+    init(_ options: Options) throws(UsageError) {
+        guard let first = options.operands.first, options.operands.count <= 2 else {
+            throw UsageError(reason: "TOPIC or TOPIC TARGET expected")
+        }
+        source = first
+        target = options.operands.last ?? first
+        servers = try options.servers("--to")
+        file = options.text("--to-config")
+        timeout = try options.timeSpan("--timeout")
+        start = try options.place("--from") ?? .query(.earliest)
+        follows = options.has("--follow")
+        appends = options.has("--append")
+        configuration = try ProducerConfiguration(options)
+    }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        if servers == nil, file == nil { return try await copy(to: session.cluster, session) }
+        // The source's login is not sent to the other cluster.
+        let settings = try ClientFile(file, session.shell)
+        guard let servers = servers ?? settings.servers else {
+            throw UsageError(reason: "--to-config has no bootstrap.servers; add --to HOST:PORT")
+        }
+        return try await Cluster.with(settings.configuration(servers, timeout: timeout)) {
+            try await copy(to: $0, session)
+        }
+    }
+
+    private func copy(to cluster: Cluster, _ session: ClusterSession) async throws -> ExitCode {
+        let known = try await session.cluster.describe(topics: [source])
+        let partitions = try known.topic(source).partitionIDs
+        let keepsPartitions =
+            try await prepareTarget(in: cluster, like: known, session) == partitions.count
+        if !keepsPartitions {
+            session.note(
+                "topic \"\(target)\" has another number of partitions: records are placed by key")
+        }
+        var read = try await PartitionRead(
+            partitions, from: start, follows: follows, readsCommitted: true, session.admin)
+        let producer = Producer(cluster, configuration)
+        var code = ExitCode.success
+        do {
+            while await producer.progress.failed == 0, try await read.fetch() {
+                while let records = try nextRecords(&read, keepsPartitions: keepsPartitions) {
+                    try await producer.send(records, to: target)
+                }
+            }
+        } catch {
+            code = session.say(error)
+        }
+        let report = await producer.flush()
+        write(report, session)
+        return report.failures.sorted { $0.key < $1.key }.reduce(code) {
+            $0.combined(with: session.say($1.value))
+        }
+    }
+
+    /// Creates the target if it is missing. Returns how many partitions it has.
+    private func prepareTarget(
+        in cluster: Cluster, like known: ClusterMetadata, _ session: ClusterSession
+    ) async throws -> Int {
+        let (admin, original) = (Admin(cluster), try known.topic(source))
+        let existing: ClusterMetadata.Topic
+        let there = try await cluster.describe(topics: [target])
+        do { existing = try there.topic(target) } catch ClientError.missing {
+            var topic = NewTopic(
+                name: target, partitions: Int32(clamping: original.partitions.count))
+            for setting in try await session.admin.settings(of: .topic(source))
+            where setting.source == .own {
+                guard let value = setting.value,
+                    !Self.unfitSettings.contains(where: { setting.name.hasPrefix($0) })
+                else { continue }
+                topic.settings.append((setting.name, value))
+            }
+            _ = try await admin.create(topic)
+            session.note("topic \"\(target)\" did not exist and was created")
+            return original.partitions.count
+        }
+        if there.clusterID == known.clusterID, existing.id == original.id, target == source {
+            throw UsageError(
+                reason:
+                    "this would copy a topic into itself; name a TARGET, or another cluster with --to"
+            )
+        }
+        let starts = try await RecordPlace.query(.earliest).offsets(
+            of: existing.partitionIDs, admin)
+        let ends = try await RecordPlace.query(.latest).offsets(of: existing.partitionIDs, admin)
+        guard appends || starts == ends else {
+            throw ClientError.invalid(
+                "topic \"\(target)\" has records already; add --append to copy after them")
+        }
+        return existing.partitions.count
+    }
+
+    /// About one batch of records; nil if a fetch is due.
+    private func nextRecords(_ read: inout PartitionRead, keepsPartitions: Bool) throws
+        -> [ProducerRecord]?
+    {
+        var records: [ProducerRecord] = []
+        var size = 0
+        while size < configuration.batchBytes, let (record, partition) = try read.next() {
+            let copy = ProducerRecord(
+                key: record.key, value: record.value, headers: Array(record.headers),
+                timestamp: record.timestamp.rawValue < 0 ? nil : record.timestamp,
+                partition: keepsPartitions ? partition.partition : nil)
+            records.append(copy)
+            size += copy.sizeLimit
+        }
+        return records.isEmpty ? nil : records
+    }
+
+    private func write(_ report: ProducerReport, _ session: ClusterSession) {
+        guard session.usesJSON else {
+            let failed = report.failed > 0 ? ", \(report.failed) failed" : ""
+            return session.output.write(
+                "\(report.acknowledged.counted("record")) copied\(failed)\n")
+        }
+        var object = JSONObject(session.output)
+        object.add("topic", target)
+        object.add("copied", Int64(report.acknowledged))
+        object.add("failed", Int64(report.failed))
+        object.end()
+    }
+}

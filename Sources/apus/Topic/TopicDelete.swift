@@ -1,0 +1,127 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+/// `apus topic delete`.
+struct TopicDelete: ClusterCommand {
+    static let help = """
+        usage: apus topic delete TOPIC... [--execute]
+
+        Deletes topics with all their records. Without --execute it asks on a terminal,
+        and fails elsewhere.
+
+          $ apus topic delete orders --execute
+
+        """
+
+    static let options = [.topicOperand, Option("--execute")]
+
+    private let topics: [String]
+    private let executes: Bool
+
+    init(_ options: Options) throws(UsageError) {
+        topics = try options.operands("TOPIC")
+        executes = options.has("--execute")
+    }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        var code = ExitCode.success
+        for topic in topics {
+            do {
+                if !executes { try await confirm(topic, session) }
+                try await session.admin.delete(topic: topic)
+                write(topic, session)
+            } catch {
+                code = code.combined(with: session.say(error))
+            }
+        }
+        return code
+    }
+
+    /// Throws unless a person agrees, so that a script without `--execute` notices.
+    private func confirm(_ name: String, _ session: ClusterSession) async throws {
+        let topic = try await session.cluster.describe(topics: [name], by: session.deadline).topic(
+            name)
+        let starts = try await session.knownOffsets(of: [topic], at: .earliest)
+        let ends = try await session.knownOffsets(of: [topic], at: .latest)
+        let count = topic.partitionIDs.total {
+            Offset.count(from: starts[$0] ?? nil, to: ends[$0] ?? nil)
+        }
+        let what = "topic \"\(name)\" with \(count?.counted("record") ?? "its records")"
+        if ["y", "yes"].contains(session.ask("Delete \(what)? [y/N] ")?.lowercased()) { return }
+        throw ClientError.invalid(
+            "\(what) was not deleted; the same command with --execute deletes")
+    }
+
+    private func write(_ topic: String, _ session: ClusterSession) {
+        guard session.usesJSON else {
+            return session.output.write("topic \(topic) deleted\n")
+        }
+        var object = JSONObject(session.output)
+        object.add("topic", topic)
+        object.add("deleted", true)
+        object.end()
+    }
+}
+
+/// `apus topic delete-records`.
+struct TopicDeleteRecords: ClusterCommand {
+    static let help = """
+        usage: apus topic delete-records TOPIC[:PARTITIONS]... --before PLACE
+
+        Deletes the oldest records of each partition.
+
+          --before PLACE          an offset, an age, a time, -N to keep the last N
+                                  offsets, or latest for all records
+          --execute               does it; without it nothing is changed
+
+          $ apus topic delete-records orders --before 7d
+          $ apus topic delete-records orders:0,2 --before 1500 --execute
+
+        """
+
+    static let options = [.topicOperand, Option("--before", "PLACE"), Option("--execute")]
+
+    private let selections: [PartitionSelection]
+    private let place: RecordPlace
+    private let executes: Bool
+
+    init(_ options: Options) throws(UsageError) {
+        selections = try options.partitionSelections()
+        if selections.isEmpty { throw UsageError(reason: "which TOPIC?") }
+        guard let place = try options.place("--before") else {
+            throw UsageError(reason: "which records? Add --before PLACE; --before latest means all")
+        }
+        self.place = place
+        executes = options.has("--execute")
+    }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        let known = try await session.cluster.describe(
+            topics: selections.map(\.topic), by: session.deadline)
+        let partitions = Set(try selections.flatMap { try $0.of(known.topic($0.topic)) }).sorted()
+        let starts = try await RecordPlace.query(.earliest).offsets(of: partitions, session.admin)
+        var new = try await place.offsets(of: partitions, session.admin).merging(
+            starts, uniquingKeysWith: max)
+        let ends = try await RecordPlace.query(.latest).offsets(of: partitions, session.admin)
+        if let short = partitions.first(where: { new[$0] ?? .zero > ends[$0] ?? .zero }) {
+            throw ClientError.invalid(
+                "partition \(short) ends at \(ends[short].text); --before latest deletes all records"
+            )
+        }
+        var code = ExitCode.success
+        if executes {
+            new = session.offsets(try await session.admin.deleteRecords(before: new), &code)
+        }
+        let listing = Listing<TopicPartition>([
+            .init("TOPIC", "topic") { .text($0.topic) },
+            .init("PARTITION", "partition") { .number(Int64($0.partition.rawValue)) },
+            .init("START", "start") { .number(starts[$0]?.rawValue) },
+            .init("NEW START", "newStart") { .number(new[$0]?.rawValue) },
+            .init("RECORDS", "records") { .count(Offset.count(from: starts[$0], to: new[$0])) },
+            .init("DELETED", "deleted") { .flag(executes && new[$0] != nil) },
+        ])
+        listing.write(partitions, session)
+        if !executes { session.writeDryRun("deletes") }
+        return code
+    }
+}
