@@ -1,8 +1,8 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// The head of an answer, and how its body is told from what follows.
-struct HTTPResponseHead: Sendable {
-    enum Body: Sendable {
+package struct HTTPResponseHead: Sendable {
+    package enum Body: Sendable {
         /// So many bytes; the answer to HEAD tells the number and leaves them out.
         case length(Int)
         /// Pieces of which each tells its length, the last of them empty.
@@ -20,28 +20,42 @@ struct HTTPResponseHead: Sendable {
     var keepsAlive: Bool
     /// Methods that would have been right.
     var allow: String?
+    /// Further lines of the form "Name: value". Nothing from a request belongs in them.
+    package var fields: [String] = []
 
-    func encode(at now: Timestamp, into writer: inout ByteWriter) {
-        writer.write(utf8: "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n")
-        writer.write(utf8: "Date: \(HTTPDate.text(now))\r\nContent-Type: \(contentType)\r\n")
+    package init(
+        status: HTTPStatus, contentType: String, body: Body, keepsAlive: Bool, allow: String? = nil
+    ) {
+        self.status = status
+        self.contentType = contentType
+        self.body = body
+        self.keepsAlive = keepsAlive
+        self.allow = allow
+    }
+
+    package func encode(at now: Timestamp, into writer: inout ByteWriter) {
+        var text = "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n"
+        text += "Date: \(HTTPDate.text(now))\r\nContent-Type: \(contentType)\r\n"
         switch body {
-        case .length(let count): writer.write(utf8: "Content-Length: \(count)\r\n")
-        case .chunked: writer.write(utf8: "Transfer-Encoding: chunked\r\n")
+        case .length(let count): text += "Content-Length: \(count)\r\n"
+        case .chunked: text += "Transfer-Encoding: chunked\r\n"
         case .untilClose, .unknown: break
         }
-        if let allow { writer.write(utf8: "Allow: \(allow)\r\n") }
-        writer.write(utf8: "Cache-Control: no-store\r\n")
+        for field in fields { text += field + "\r\n" }
+        if let allow { text += "Allow: \(allow)\r\n" }
+        text += "Cache-Control: no-store\r\n"
         // Said in both cases: a client that speaks HTTP/1.0 counts on the opposite of the others.
-        writer.write(utf8: "Connection: \(keepsAlive ? "keep-alive" : "close")\r\n\r\n")
+        text += "Connection: \(keepsAlive ? "keep-alive" : "close")\r\n\r\n"
+        writer.write(raw: Bytes(text))
     }
 }
 
 /// Pieces of a body whose length nobody knows beforehand (RFC 9112, 7.1).
-enum HTTPChunk {
-    static let end = Bytes("0\r\n\r\n")
+package enum HTTPChunk {
+    package static let end = Bytes("0\r\n\r\n")
 
     /// Nothing for no content: an empty piece would be the last one.
-    static func pieces(_ content: Bytes) -> [Payload] {
+    package static func pieces(_ content: Bytes) -> [Payload] {
         if content.isEmpty { return [] }
         return [
             .bytes(Bytes(String(content.count, radix: 16) + "\r\n")), .bytes(content),

@@ -1,11 +1,11 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
-/// Takes requests without bodies out of a byte stream (HTTP/1.0 and 1.1, RFC 9112).
+/// Takes requests out of a byte stream (HTTP/1.0 and 1.1, RFC 9112).
 ///
-/// Holds at most one head and what one read brought after it. After a refusal nothing more can be
+/// Holds at most one request and what one read brought after it. After a refusal nothing more can be
 /// read from the stream: where the next request would begin is not known.
-struct HTTPRequestParser {
-    enum Step: Equatable {
+package struct HTTPRequestParser {
+    package enum Step: Equatable {
         case needsMore
         case request(HTTPRequest)
         case refused(HTTPRefusal)
@@ -17,41 +17,48 @@ struct HTTPRequestParser {
     private var buffer: [UInt8] = []
     /// Up to here the end of the head has been looked for.
     private var scanned = 0
-    private var hasControlByte = false
+    /// A request whose head has been read, and the length of its body.
+    private var begun: (request: HTTPRequest, bodyLength: Int)?
+    private let bodyLimit: Int
+
+    /// - Parameter bodyLimit: a request with a longer body is refused.
+    package init(bodyLimit: Int = 0) { self.bodyLimit = bodyLimit }
 
     /// Whether a request has begun that is not complete.
-    var isAmidRequest: Bool { !buffer.isEmpty }
+    package var isAmidRequest: Bool { !buffer.isEmpty || begun != nil }
 
-    mutating func append(_ bytes: Bytes) {
-        let before = buffer.count
+    package mutating func append(_ bytes: Bytes) {
         unsafe bytes.withUnsafeBytes { unsafe buffer.append(contentsOf: $0) }
-        // TLS, or a Kafka client that has the wrong port: refused at once, lest it wait.
-        if buffer[before...].contains(where: Self.isForbidden) { hasControlByte = true }
     }
 
     private static func isForbidden(_ byte: UInt8) -> Bool {
         byte < 0x20 && byte != 0x09 && byte != 0x0a && byte != 0x0d
     }
 
-    mutating func next() -> Step {
-        if hasControlByte {
-            return .refused(HTTPRefusal(.badRequest, "This is not HTTP: a control byte was found."))
-        }
-        skipEmptyLines()
-        guard let end = endOfHead() else {
-            return buffer.count > Self.headLimit ? .refused(Self.tooLong) : .needsMore
-        }
-        if end > Self.headLimit { return .refused(Self.tooLong) }
-        let head = buffer[..<end]
-        defer {
-            buffer.removeFirst(end)
-            scanned = 0
-        }
+    package mutating func next() -> Step {
         do throws(HTTPRefusal) {
-            return .request(try HTTPHead(head).request())
+            if begun == nil { try readHead() }
         } catch {
             return .refused(error)
         }
+        guard case (var request, let length)? = begun, buffer.count >= length else {
+            return .needsMore
+        }
+        request.body = Bytes(Array(buffer[..<length]))
+        buffer.removeFirst(length)
+        begun = nil
+        return .request(request)
+    }
+
+    private mutating func readHead() throws(HTTPRefusal) {
+        skipEmptyLines()
+        let end = try endOfHead()
+        if end ?? buffer.count > Self.headLimit { throw Self.tooLong }
+        guard let end else { return }
+        let head = try HTTPHead(buffer[..<end])
+        begun = (try head.request(), try head.bodyLength(limit: bodyLimit))
+        buffer.removeFirst(end)
+        scanned = 0
     }
 
     private static let tooLong = HTTPRefusal(
@@ -65,9 +72,13 @@ struct HTTPRequestParser {
     }
 
     /// Behind the empty line, wherever lines end with a line feed alone, too.
-    private mutating func endOfHead() -> Int? {
+    private mutating func endOfHead() throws(HTTPRefusal) -> Int? {
         while scanned < buffer.count {
             defer { scanned += 1 }
+            // TLS, or a Kafka client that has the wrong port: refused at once, lest it wait.
+            if Self.isForbidden(buffer[scanned]) {
+                throw HTTPRefusal(.badRequest, "This is not HTTP: a control byte was found.")
+            }
             guard buffer[scanned] == 0x0a else { continue }
             var before = scanned - 1
             if before >= 0, buffer[before] == 0x0d { before -= 1 }
@@ -135,12 +146,12 @@ private struct HTTPHead {
         if hosts > 1 || isModern && hosts == 0 {
             throw HTTPRefusal(.badRequest, "There are \(hosts) Host fields, 1 is expected.")
         }
-        try refuseBody()
         let options = values("connection").joined(separator: ",").lowercased()
             .split { $0 == "," || $0 == " " || $0 == "\t" }.map(String.init)
         return HTTPRequest(
             method: requestLine[0], path: try path(requestLine[1]), isModern: isModern,
-            keepsAlive: isModern ? !options.contains("close") : options.contains("keep-alive"))
+            keepsAlive: isModern ? !options.contains("close") : options.contains("keep-alive"),
+            fields: Dictionary(fields.map { ($0.name, $0.value) }) { $0 + "," + $1 })
     }
 
     private func isModern(_ version: String) throws(HTTPRefusal) -> Bool {
@@ -156,18 +167,21 @@ private struct HTTPHead {
         return digits[7] > 0x30
     }
 
-    private func refuseBody() throws(HTTPRefusal) {
+    func bodyLength(limit: Int) throws(HTTPRefusal) -> Int {
         if !values("transfer-encoding").isEmpty {
-            throw HTTPRefusal(.notImplemented, "Requests with a body are not taken.")
+            throw HTTPRefusal(.notImplemented, "Transfer-Encoding is not taken.")
         }
-        for length in values("content-length") {
-            guard !length.isEmpty, length.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
-                throw HTTPRefusal(.badRequest, "Content-Length is no number.")
-            }
-            if length.utf8.contains(where: { $0 != 0x30 }) {
-                throw HTTPRefusal(.contentTooLarge, "Requests with a body are not taken.")
-            }
+        let lengths = Set(values("content-length"))
+        guard let text = lengths.first else { return 0 }
+        guard lengths.count == 1, !text.isEmpty,
+            text.utf8.allSatisfy({ (0x30...0x39).contains($0) })
+        else {
+            throw HTTPRefusal(.badRequest, "Content-Length is not one number.")
         }
+        guard let length = Int(text), length <= limit else {
+            throw HTTPRefusal(.contentTooLarge, "The request's body is longer than \(limit) bytes.")
+        }
+        return length
     }
 
     /// The path of a target in either form that a server has to take (RFC 9112, 3.2).
