@@ -63,6 +63,12 @@ let package = Package(
         module("Networking", ["ApusPrimitives", "CApusPlatform"]),
         module("Security", ["ApusPrimitives", "CApusPlatform"]),
         module("Coordination", ["ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives"]),
+        module(
+            "Console",
+            [
+                "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
+                "ApusPrimitives",
+            ]),
         module("Replication", ["ApusRecordFormat", "ApusPrimitives"]),
         module(
             "Server",
@@ -115,6 +121,12 @@ let package = Package(
         tests("LogCoreTests", ["LogCore", "ApusRecordFormat", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
+        tests(
+            "ConsoleTests",
+            [
+                "ApusConsole", "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking",
+                "ApusSecurity", "ApusPrimitives",
+            ]),
         tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
         tests(
             "CoordinationTests",

@@ -10,6 +10,7 @@ struct ImportTests {
         "WireProtocol": ["Primitives"],
         "Networking": ["Primitives", "CPlatform"],
         "Coordination": ["WireProtocol", "RecordFormat", "Primitives"],
+        "Console": ["WireProtocol", "RecordFormat", "Networking", "Security", "Primitives"],
         "Replication": ["RecordFormat", "Primitives"],
         "Security": ["Primitives", "CPlatform"],
         "Server": [

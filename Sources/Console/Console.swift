@@ -1,0 +1,132 @@
+package import ApusNetworking
+package import ApusPrimitives
+internal import ApusSecurity
+internal import Synchronization
+
+/// Serves the page and what the page asks for. Callable from any thread.
+///
+/// A loop only reads and writes HTTP and checks who is asking. All else runs in a lane.
+package final class Console: Sendable {
+    /// One more connection takes the place of the oldest.
+    static let connectionLimit = 64
+    /// Requests under way, including those whose connection has been closed.
+    static let requestLimit = 32
+
+    let world: World
+    private let settings: ConsoleSettings
+    private let backend: any ConsoleBackend
+    private let logins = Mutex(Logins())
+    private let connections = Mutex<[any Connection]>([])
+    private let underWay = Atomic(0)
+
+    /// Does no work: the page is put together when it is first asked for.
+    package init(_ settings: ConsoleSettings, backend: any ConsoleBackend, world: World) {
+        self.settings = settings
+        self.backend = backend
+        self.world = world
+    }
+
+    /// For the listener whose connections go to `makeHandler`.
+    package static var listenerOptions: ListenerOptions {
+        var options = ListenerOptions()
+        options.connection.framing = .none
+        options.connection.idleMilliseconds = 60_000
+        options.backlog = connectionLimit
+        return options
+    }
+
+    /// A `HandlerFactory`.
+    package func makeHandler(_ connection: any Connection) -> any ConnectionHandler {
+        let oldest = connections.withLock { open in
+            open.append(connection)
+            return open.count > Self.connectionLimit ? open.removeFirst() : nil
+        }
+        oldest?.close("too many connections to the console")
+        return ConsoleConnection(connection, console: self)
+    }
+
+    func release(_ connection: any Connection) {
+        connections.withLock { $0.removeAll { $0 === connection } }
+    }
+
+    /// Calls `reply` once, on any thread.
+    func answer(
+        _ request: HTTPRequest, from address: String, reply: @escaping @Sendable (Reply) -> Void
+    ) {
+        let user: String?
+        do throws(HTTPRefusal) {
+            try settings.checkSource(of: request, from: address)
+            user = try admit(request, from: address)
+        } catch {
+            return reply(Reply(error))
+        }
+        let call = ConsoleCall(backend: backend, world: world, user: user, address: address) {
+            [self] in
+            underWay.subtract(1, ordering: .relaxed)
+            reply($0)
+        }
+        if underWay.add(1, ordering: .relaxed).newValue > Self.requestLimit {
+            return call.reply(.busy)
+        }
+        call.inLane { [self] in try route(request, call) }
+    }
+
+    /// Returns the user whose rights apply.
+    private func admit(_ request: HTTPRequest, from address: String) throws(HTTPRefusal) -> String?
+    {
+        let isPage = request.path == "/"
+        guard isPage ? ["GET", "HEAD"].contains(request.method) : request.method == "POST" else {
+            throw .nothingHere
+        }
+        if isPage || !settings.needsLogin { return nil }
+        let now = world.clock.monotonic()
+        if request.path == "/login" {
+            if logins.withLock({ $0.countAttempt(from: address, at: now) }) { return nil }
+            throw HTTPRefusal(.tooManyRequests, "Too many failed logins. Try again in a minute.")
+        }
+        guard let session = logins.withLock({ $0.session(request.token, at: now) }) else {
+            throw HTTPRefusal(.unauthorized, "Log in first.")
+        }
+        return session.user
+    }
+
+    private func route(_ request: HTTPRequest, _ call: ConsoleCall) throws {
+        switch request.path {
+        case "/": call.reply(Page.reply(settings))
+        case "/login": try logIn(Arguments(request.body), call)
+        case "/logout":
+            logins.withLock { $0.close(request.token) }
+            call.reply(Reply(json: "{}"))
+        case "/scan": try Scan(Arguments(request.body)).run(call)
+        case "/produce":
+            try settings.requireWritable()
+            try call.produce(Arguments(request.body))
+        default: try call.relay(request, settings)
+        }
+    }
+
+    private func logIn(_ arguments: Arguments, _ call: ConsoleCall) throws {
+        let password = Secret(try arguments.text("password", limit: 1024))
+        let user = settings.needsUserLogin ? try arguments.text("user", limit: 1024) : nil
+        let isRight =
+            user.map { backend.checkLogin(user: $0, password: password) }
+            ?? settings.password?.matches(password)
+        guard let isRight else { throw HTTPRefusal.nothingHere }
+        guard isRight else {
+            world.log(.warn, "a login to the console from \(call.address) failed")
+            throw HTTPRefusal(
+                .forbidden, user == nil ? "Wrong password." : "Wrong user or password.")
+        }
+        let token = (0..<4).map { _ in String(world.random.next(), radix: 16) }.joined(
+            separator: "-")
+        logins.withLock {
+            $0.open(token, for: user, from: call.address, at: world.clock.monotonic())
+        }
+        call.reply(Reply(json: #"{"token":"\#(token)"}"#))
+    }
+}
+
+extension HTTPRequest {
+    /// Not a cookie: a browser would send that to every other port of the host, too.
+    fileprivate var token: String { fields["apus-session"] ?? "" }
+}

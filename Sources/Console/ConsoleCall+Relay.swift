@@ -1,0 +1,50 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension ConsoleCall {
+    /// Passes on a request in Kafka's own encoding: `POST /kafka/NAME.VERSION`, with `/BROKER` after
+    /// it for a certain broker. Only the requests and versions named here get through.
+    func relay(_ http: HTTPRequest, _ settings: ConsoleSettings) throws {
+        let parts = http.path.split(separator: "/")
+        let broker = parts.count == 3 ? Int32(parts[2]).map { BrokerID($0) } : nil
+        guard parts.first == "kafka", parts.count == 2 || broker != nil,
+            let version = parts[1].split(separator: ".").last.flatMap({ Int16($0) })
+        else { throw HTTPRefusal.nothingHere }
+
+        func pass<Request: RequestMessage>(
+            _: Request.Type, adjust: (inout Request) -> Void = { _ in }
+        ) throws {
+            var reader = ByteReader(http.body)
+            reader.elementsLeft = 100_000
+            var request = try Request(from: &reader, version: version)
+            try reader.expectEnd()
+            adjust(&request)
+            ask(request, version: version, of: broker) { [reply] in
+                reply(Reply(type: "application/octet-stream", body: $0.encoded(version: version)))
+            }
+        }
+        func change(_ type: (some RequestMessage).Type) throws {
+            try settings.requireWritable()
+            try pass(type)
+        }
+
+        switch parts[1] {
+        case "Metadata.9": try pass(MetadataRequest.self) { $0.allowAutoTopicCreation = false }
+        case "ListOffsets.6": try pass(ListOffsetsRequest.self) { $0.replicaId = -1 }
+        case "OffsetFetch.8": try pass(OffsetFetchRequest.self)
+        case "ListGroups.5": try pass(ListGroupsRequest.self)
+        case "DescribeGroups.5": try pass(DescribeGroupsRequest.self)
+        case "ConsumerGroupDescribe.0": try pass(ConsumerGroupDescribeRequest.self)
+        case "DescribeConfigs.4": try pass(DescribeConfigsRequest.self)
+        case "DescribeLogDirs.4": try pass(DescribeLogDirsRequest.self)
+        case "CreateTopics.5": try change(CreateTopicsRequest.self)
+        case "DeleteTopics.5": try change(DeleteTopicsRequest.self)
+        case "CreatePartitions.2": try change(CreatePartitionsRequest.self)
+        case "IncrementalAlterConfigs.1": try change(IncrementalAlterConfigsRequest.self)
+        case "OffsetCommit.8": try change(OffsetCommitRequest.self)
+        case "DeleteGroups.2": try change(DeleteGroupsRequest.self)
+        default: throw HTTPRefusal.nothingHere
+        }
+    }
+}

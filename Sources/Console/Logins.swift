@@ -1,0 +1,56 @@
+internal import ApusPrimitives
+internal import ApusSecurity
+
+/// Who is logged in, and who has tried lately.
+struct Logins {
+    struct Session {
+        let token: Secret
+        let user: String?
+        let end: MonotonicTime
+    }
+
+    /// One more session ends the oldest.
+    static let sessionLimit = 256
+    static let sessionMilliseconds: Int64 = 8 * 3_600_000
+    /// Failed attempts in a minute.
+    static let attemptsPerAddress = 5
+    static let attemptsInAll = 100
+
+    private var sessions: [Session] = []
+    private var attempts: [(address: String, time: MonotonicTime)] = []
+
+    /// Returns whether the attempt is allowed. It counts as failed until `open`, so that sending
+    /// many at once gains nothing.
+    mutating func countAttempt(from address: String, at now: MonotonicTime) -> Bool {
+        attempts.removeAll { now.milliseconds(since: $0.time) >= 60_000 }
+        guard attempts.count < Self.attemptsInAll,
+            attempts.count(where: { $0.address == address }) < Self.attemptsPerAddress
+        else { return false }
+        attempts.append((address, now))
+        return true
+    }
+
+    mutating func open(
+        _ token: String, for user: String?, from address: String, at now: MonotonicTime
+    ) {
+        if let own = attempts.lastIndex(where: { $0.address == address }) {
+            attempts.remove(at: own)
+        }
+        if sessions.count == Self.sessionLimit { sessions.removeFirst() }
+        let end = now.adding(milliseconds: Self.sessionMilliseconds)
+        sessions.append(Session(token: Secret(token), user: user, end: end))
+    }
+
+    func session(_ token: String, at now: MonotonicTime) -> Session? {
+        index(of: token).flatMap { now < sessions[$0].end ? sessions[$0] : nil }
+    }
+
+    mutating func close(_ token: String) {
+        if let index = index(of: token) { sessions.remove(at: index) }
+    }
+
+    private func index(of token: String) -> Int? {
+        let given = Secret(token)
+        return sessions.firstIndex { given.matches($0.token) }
+    }
+}

@@ -1,0 +1,46 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// The answer to one HTTP request.
+struct Reply: Sendable {
+    var status = HTTPStatus.ok
+    var type: String
+    var body: Bytes
+    /// Directives of the Content-Security-Policy that allow something. Only the page has any.
+    var allowances = ""
+
+    func head(keepsAlive: Bool, at now: Timestamp) -> Bytes {
+        var head = HTTPResponseHead(
+            status: status, contentType: type, body: .length(body.count), keepsAlive: keepsAlive)
+        head.fields = [
+            """
+            Content-Security-Policy: default-src 'none'; base-uri 'none'; form-action 'none'; \
+            frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; \
+            \(allowances)
+            """,
+            "X-Content-Type-Options: nosniff", "Cross-Origin-Resource-Policy: same-origin",
+            "Cross-Origin-Opener-Policy: same-origin",
+        ]
+        var writer = ByteWriter()
+        head.encode(at: now, into: &writer)
+        return writer.finish()
+    }
+}
+
+extension Reply {
+    static var busy: Reply { Reply(HTTPRefusal(.unavailable, "The console is busy. Try again.")) }
+
+    init(json: String) { self.init(type: "application/json", body: Bytes(json)) }
+
+    init(_ refusal: HTTPRefusal) {
+        self.init(
+            status: refusal.status, type: "text/plain; charset=utf-8", body: Bytes(refusal.sentence)
+        )
+    }
+}
+
+extension HTTPRefusal {
+    static var nothingHere: HTTPRefusal {
+        HTTPRefusal(.notFound, "There is nothing here: try GET /.")
+    }
+}

@@ -1,0 +1,250 @@
+"""The console of a real brokerd in Chromium, with the keyboard alone."""
+
+import argparse
+import json
+import re
+import statistics
+import sys
+import tempfile
+import traceback
+from contextlib import closing
+from pathlib import Path
+from time import time
+
+from broker import Broker
+from browser import Browser
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+# The first whole number that a double cannot hold.
+LONG = 2**53 + 1
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+class Stage:
+    """A broker with 120 orders in three partitions, and a browser that shows its console."""
+
+    def __init__(self, broker, page, screenshots):
+        self.page, self.screenshots = page, screenshots
+        self.url = re.search(r"console at (http://\S+)", broker.log_text()).group(1)
+        self.client = {"bootstrap.servers": broker.address}
+        self.admin, self.producer = AdminClient(self.client), Producer(self.client)
+        self.create(["orders", "payments"], 3)
+        self.start = int(time()) - 1000
+        for n in range(120):
+            value = {"id": LONG + n, "customer": {"tier": n % 10}, "status": "paid", "note": MARKUP}
+            self.producer.produce(
+                "orders", json.dumps(value), f"order-{n}", partition=n % 3,
+                timestamp=(self.start + n) * 1000, headers={"trace": f"t{n}x"},
+            )
+        self.producer.flush()
+        page.open(self.url)
+
+    def create(self, names, partitions=1):
+        for made in self.admin.create_topics([NewTopic(n, partitions) for n in names]).values():
+            made.result()
+
+    def produce(self, topic, values):
+        for value in values:
+            self.producer.produce(topic, value, partition=0)
+        self.producer.flush()
+
+    def consumer(self, group, protocol="classic"):
+        return closing(Consumer({**self.client, "group.id": group, "group.protocol": protocol}))
+
+    def look(self, name):
+        """The view fits a phone, 80 columns and a wide window."""
+        for width in (390, 640, 1280):
+            for scheme in ("dark", "light"):
+                self.page.emulate(width, scheme)
+                assert self.page.value("document.documentElement.scrollWidth") <= width, name
+                if self.screenshots:
+                    (self.screenshots / f"{name}-{width}-{scheme}.png").write_bytes(self.page.screenshot())
+
+
+def messages_are_merged_searched_linked_and_followed(stage, page):
+    page.sees("orders", "120", "read-only")
+    assert "New topic" not in page.value("document.body.innerText")
+    stage.look("topics")
+    page.type("jjk", "Enter")
+    page.sees("50 messages")
+    stage.look("messages")
+    for total in (100, 120):
+        page.choose("Older")
+        page.sees(f"{total} messages")
+        assert page.column(4) == [f"order-{119 - n}" for n in range(total)]
+    for search, found in [("$.customer.tier=3", 12), ("key:order-11", 11), ("header:trace=t0x", 1)]:
+        page.type("/", search, "Enter")
+        page.sees(f"\n{found} message")
+    page.type("j", "Enter")
+    page.sees("Headers")
+    page.open(page.value("location.href"))
+    page.sees(f'"id": {LONG}', MARKUP, "t0x")
+    stage.look("message")
+    page.type("t")
+    page.sees("payments")
+    page.type("/pay", "Enter", "Enter")
+    page.sees("No messages")
+    page.type("f")
+    stage.produce("payments", ["just now", b"\xff\x00"])
+    page.sees("just now", "0x ff 00")
+    page.type("?")
+    page.sees("Next row")
+    page.type("Escape", "b")
+    page.sees("Log directories", "/data")
+    stage.look("brokers")
+
+
+def a_long_search_pauses_and_goes_on(stage, page):
+    stage.produce("payments", ["needle"] + ["x" * 10_000] * 11_000)
+    page.open(stage.url + "#messages?topic=payments&search=needle")
+    page.sees("0 messages", "paused")
+    while page.wait("document.body.innerText.match(/paused|that is all/)") == ["paused"]:
+        page.choose("Search on")
+    assert page.column(5) == ["needle"]
+
+
+def groups_show_lag_and_move_after_a_preview(stage, page):
+    for group, offset in [("audit", LONG), ("billing", 10)]:
+        with stage.consumer(group) as consumer:
+            consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+    page.type("g")
+    page.sees("billing")
+    assert (page.column(1), page.column(4)) == (["billing", "audit"], ["30", "0"])
+    stage.produce("orders", ["more"] * 5)
+    page.sees("↑ 5")
+    stage.look("groups")
+    page.type("j", "Enter")
+    page.sees("Waits at")
+    page.type("j", "Enter")
+    page.sees("order-30")
+    page.type("u")
+    page.choose("Move offsets")
+    page.type("-4", "Enter")
+    page.sees("Lag then", "apus group reset-offsets billing --all-topics --shift-by -4 --execute")
+    stage.look("move")
+    with stage.consumer("billing") as consumer:
+        assert consumer.committed([TopicPartition("orders", 0)])[0].offset == 10
+        page.type("Enter")
+        page.wait("!document.querySelector('dialog')")
+        assert consumer.committed([TopicPartition("orders", 0)])[0].offset == 6
+    page.choose("Move offsets")
+    page.type(page.value(f"new Date({stage.start + 60}e3).toJSON()"), "Enter")
+    page.sees("orders-0\t6\t20")
+    page.type("Escape", "g")
+    page.choose("audit")
+    page.sees(str(LONG))
+    page.choose("Delete group")
+    page.type("audit", "Enter")
+    page.sees("1 of 1 group")
+    for protocol in ("classic", "consumer"):
+        with stage.consumer(protocol, protocol) as consumer:
+            consumer.subscribe(["orders"])
+            consumer.poll(1)
+            page.open(f"{stage.url}#group?name={protocol}")
+            page.sees("rdkafka")
+
+
+def a_topic_is_created_written_changed_and_deleted(stage, page):
+    page.choose("New topic")
+    page.type("events", "Tab", "2")
+    page.sees("apus topic create events --partitions 2 -b")
+    page.type("Enter")
+    page.choose("Produce")
+    page.type("k", "Tab", "it's here", "Enter")
+    page.sees("Headers", "it's here")
+    page.type("u")
+    page.sees("1 message")
+    page.choose("Settings")
+    page.sees("segment.ms")
+    page.type("/segment.ms", "Enter", "Enter", "soon", "Enter")
+    page.sees("INVALID_CONFIG")
+    page.type("Escape", "Enter", "3600000", "Enter")
+    page.sees("cleanup.policy", "segment.ms topic")
+    assert page.column(2)[0] == "3600000"
+    stage.look("settings")
+    page.choose("Partitions")
+    page.choose("Add partitions")
+    page.type("4", "Enter")
+    page.wait("document.querySelectorAll('tbody tr').length === 4")
+    page.choose("Delete topic")
+    page.type("Enter")
+    page.sees("Type events to delete it")
+    page.type("events", "Enter")
+    page.sees("2 of 2 topics")
+    page.type("s")
+    page.sees("log.dirs set at start")
+
+
+def a_password_is_asked_for(stage, page):
+    page.sees("Password")
+    page.type("open", "Enter")
+    page.sees("Wrong password")
+    stage.look("login")
+    page.type("-sesame", "Enter")
+    page.sees("orders")
+    page.choose("Log out")
+    page.sees("Password")
+
+
+def five_thousand_topics_are_listed(stage, page):
+    for first in range(2, 5000, 500):
+        stage.create(f"topic-{n}" for n in range(first, min(first + 500, 5000)))
+    page.send("Page.addScriptToEvaluateOnNewDocument", source="""
+        new MutationObserver(() => {
+            if (document.querySelector('td')?.offsetHeight) window.firstView ??= performance.now();
+        }).observe(document, { childList: true, subtree: true })""")
+    times, waits = [], []
+    for _ in range(9):
+        page.open(stage.url)
+        times.append(page.wait("window.firstView"))
+        waits.append(page.value("performance.getEntriesByType('resource')[0].duration"))
+        page.sees("50 of 5,000 topics", "120")
+    print(
+        f"first view, from navigation to rows laid out: median {statistics.median(times):.0f} ms, "
+        f"best {min(times):.0f} ms; its Metadata request: median {statistics.median(waits):.0f} ms"
+    )
+
+
+SCENARIOS = {
+    messages_are_merged_searched_linked_and_followed: {},
+    a_long_search_pauses_and_goes_on: {},
+    groups_show_lag_and_move_after_a_preview: {"console.write": "true"},
+    a_topic_is_created_written_changed_and_deleted: {"console.write": "true"},
+    a_password_is_asked_for: {"console.password": "open-sesame"},
+    five_thousand_topics_are_listed: {},
+}
+
+
+def passes(scenario, page, directory, arguments) -> bool:
+    settings = {"console.listener": "127.0.0.1:0", **SCENARIOS[scenario]}
+    page.faults.clear()
+    with Broker(arguments.brokerd, Path(directory, scenario.__name__), settings) as broker:
+        try:
+            scenario(Stage(broker, page, arguments.screenshots), page)
+            assert not page.faults, page.faults
+        except AssertionError:
+            print(f"FAILED {scenario.__name__}\n{traceback.format_exc()}")
+            return False
+    print(f"ok     {scenario.__name__}")
+    return True
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--brokerd", required=True)
+    parser.add_argument("--only", default="", help="the scenarios whose name matches this pattern")
+    parser.add_argument("--screenshots", type=Path, help="a directory for pictures of the views")
+    arguments = parser.parse_args()
+    chosen = [s for s in SCENARIOS if re.search(arguments.only, s.__name__)]
+    if not chosen:
+        parser.error(f"no scenario matches {arguments.only}")
+    if arguments.screenshots:
+        arguments.screenshots.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
+        with closing(Browser(Path(directory, "profile"))) as page:
+            return 0 if all([passes(s, page, directory, arguments) for s in chosen]) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
