@@ -13,10 +13,22 @@ class Browser:
         # Chromium reads commands from descriptor 3 and answers on 4. Its sandbox does not work
         # in most containers.
         self.process = subprocess.Popen(
-            ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 >/dev/null 2>&1', "sh", "--headless",
-             "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--remote-debugging-pipe",
-             f"--user-data-dir={profile}", "about:blank"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
+            [
+                "sh",
+                "-c",
+                'exec chromium "$@" 3<&0 4>&1 >/dev/null 2>&1',
+                "sh",
+                "--headless",
+                "--no-sandbox",
+                "--disable-gpu",
+                "--disable-dev-shm-usage",
+                "--remote-debugging-pipe",
+                f"--user-data-dir={profile}",
+                "about:blank",
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
         )
         self.unread = b""
         self.session = {}
@@ -51,7 +63,9 @@ class Browser:
         self.send("Page.navigate", url=url)
 
     def value(self, script):
-        return self.send("Runtime.evaluate", expression=script, returnByValue=True)["result"].get("value")
+        return self.send("Runtime.evaluate", expression=script, returnByValue=True)["result"].get(
+            "value"
+        )
 
     def wait(self, script):
         deadline = time.monotonic() + 20
@@ -67,7 +81,9 @@ class Browser:
             self.wait(f"document.body.innerText.includes({json.dumps(text)})")
 
     def column(self, number):
-        return self.value(f"[...document.querySelectorAll('td:nth-child({number})')].map(c => c.textContent)")
+        return self.value(
+            f"[...document.querySelectorAll('td:nth-child({number})')].map(c => c.textContent)"
+        )
 
     def type(self, *pieces):
         """Each piece is the name of a key, or text."""
@@ -89,8 +105,17 @@ class Browser:
         raise AssertionError(f"Tab does not reach {label}")
 
     def emulate(self, width, scheme):
-        self.send("Emulation.setDeviceMetricsOverride", width=width, height=720, deviceScaleFactor=1, mobile=False)
-        self.send("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+        self.send(
+            "Emulation.setDeviceMetricsOverride",
+            width=width,
+            height=720,
+            deviceScaleFactor=1,
+            mobile=False,
+        )
+        self.send(
+            "Emulation.setEmulatedMedia",
+            features=[{"name": "prefers-color-scheme", "value": scheme}],
+        )
 
     def screenshot(self) -> bytes:
         return base64.b64decode(self.send("Page.captureScreenshot")["data"])

@@ -3,6 +3,7 @@
 import argparse
 import json
 import re
+import socket
 import statistics
 import sys
 import tempfile
@@ -10,6 +11,7 @@ import traceback
 from contextlib import closing
 from pathlib import Path
 from time import time
+from urllib.parse import urlsplit
 
 from broker import Broker
 from browser import Browser
@@ -34,8 +36,12 @@ class Stage:
         for n in range(120):
             value = {"id": LONG + n, "customer": {"tier": n % 10}, "status": "paid", "note": MARKUP}
             self.producer.produce(
-                "orders", json.dumps(value), f"order-{n}", partition=n % 3,
-                timestamp=(self.start + n) * 1000, headers={"trace": f"t{n}x"},
+                "orders",
+                json.dumps(value),
+                f"order-{n}",
+                partition=n % 3,
+                timestamp=(self.start + n) * 1000,
+                headers={"trace": f"t{n}x"},
             )
         self.producer.flush()
         page.open(self.url)
@@ -59,7 +65,9 @@ class Stage:
                 self.page.emulate(width, scheme)
                 assert self.page.value("document.documentElement.scrollWidth") <= width, name
                 if self.screenshots:
-                    (self.screenshots / f"{name}-{width}-{scheme}.png").write_bytes(self.page.screenshot())
+                    (self.screenshots / f"{name}-{width}-{scheme}.png").write_bytes(
+                        self.page.screenshot()
+                    )
 
 
 def messages_are_merged_searched_linked_and_followed(stage, page):
@@ -187,23 +195,46 @@ def a_password_is_asked_for(stage, page):
     page.sees("Password")
 
 
-def five_thousand_topics_are_listed(stage, page):
-    for first in range(2, 5000, 500):
-        stage.create(f"topic-{n}" for n in range(first, min(first + 500, 5000)))
-    page.send("Page.addScriptToEvaluateOnNewDocument", source="""
-        new MutationObserver(() => {
-            if (document.querySelector('td')?.offsetHeight) window.firstView ??= performance.now();
-        }).observe(document, { childList: true, subtree: true })""")
+def connections_are_bounded(stage, page):
+    def connect(request=b""):
+        with socket.create_connection(("127.0.0.1", urlsplit(stage.url).port), 20) as connection:
+            connection.sendall(request)
+            return connection.makefile("rb")
+
+    page.sees("120")
+    head = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
+    pipelined = connect((head + b"\r\n") * 99 + head + b"Connection: close\r\n\r\n")
+    assert pipelined.read().count(b"HTTP/1.1 200") == 100
+    assert connect(head + b"Content-Length: 2000000\r\n\r\n").read().startswith(b"HTTP/1.1 413")
+    assert connect(head).read() == b"", "half a request is closed"
+    silent = [connect() for _ in range(200)]
+    assert silent[0].read() == b"", "the oldest connection makes room"
+    page.open(stage.url)
+    page.sees("120")
+
+
+def measure_first_view(stage, page, topics):
     times, waits = [], []
     for _ in range(9):
         page.open(stage.url)
         times.append(page.wait("window.firstView"))
+        page.sees(f"of {topics} topics", "120")
         waits.append(page.value("performance.getEntriesByType('resource')[0].duration"))
-        page.sees("50 of 5,000 topics", "120")
     print(
-        f"first view, from navigation to rows laid out: median {statistics.median(times):.0f} ms, "
-        f"best {min(times):.0f} ms; its Metadata request: median {statistics.median(waits):.0f} ms"
+        f"{topics} topics, medians: {statistics.median(times):.0f} ms from navigation to rows laid "
+        f"out, {statistics.median(waits):.0f} ms of them for the Metadata request"
     )
+
+
+def five_thousand_topics_are_listed(stage, page):
+    stopwatch = """new MutationObserver(() => {
+        if (document.querySelector('td')?.offsetHeight) window.firstView ??= performance.now();
+    }).observe(document, { childList: true, subtree: true })"""
+    page.send("Page.addScriptToEvaluateOnNewDocument", source=stopwatch)
+    measure_first_view(stage, page, "2")
+    for first in range(2, 5000, 500):
+        stage.create(f"topic-{n}" for n in range(first, min(first + 500, 5000)))
+    measure_first_view(stage, page, "5,000")
 
 
 SCENARIOS = {
@@ -212,6 +243,7 @@ SCENARIOS = {
     groups_show_lag_and_move_after_a_preview: {"console.write": "true"},
     a_topic_is_created_written_changed_and_deleted: {"console.write": "true"},
     a_password_is_asked_for: {"console.password": "open-sesame"},
+    connections_are_bounded: {},
     five_thousand_topics_are_listed: {},
 }
 

@@ -2,15 +2,23 @@ extension Page {
     /// Addresses, the login and the keyboard. The script starts at the end of this part.
     static let navigation: StaticString = #"""
         const sections = ['topics', 'groups', 'brokers', 'settings'];
-        const views = new Map(Object.entries({
-          topics: topicsView, messages: messagesView, message: messageView, partitions: partitionsView,
-          groups: groupsView, group: groupView, brokers: brokersView, settings: settingsView,
-        }));
+        const views = new Map(
+          Object.entries({
+            topics: topicsView,
+            messages: messagesView,
+            message: messageView,
+            partitions: partitionsView,
+            groups: groupsView,
+            group: groupView,
+            brokers: brokersView,
+            settings: settingsView,
+          }),
+        );
 
         // Runs `refresh` now, and again for as long as somebody looks at the view.
         async function repeat(view, refresh, pause = 3000, isDue = () => true) {
           for (let isFirst = true; view.isConnected; isFirst = false) {
-            if (isFirst || isDue() && !document.hidden && !find('dialog[open]')) {
+            if (isFirst || (isDue() && !document.hidden && !find('dialog[open]'))) {
               const before = find('#problem').firstChild;
               await refresh().catch(error => view.isConnected && report(error));
               // A problem that is still there has been reported anew.
@@ -21,12 +29,25 @@ extension Page {
         }
 
         function loginView(view) {
-          fill(view, el('div.login', heading('Log in'), form(async values => {
-            localStorage.session = (await call('login', values)).token;
-            show();
-          }, page.login === 'user' && field('User', 'user', { autocomplete: 'username' }),
-          field('Password', 'password', { type: 'password', autocomplete: 'current-password' }),
-          el('button.primary', 'Log in'))));
+          fill(
+            view,
+            el(
+              'div.login',
+              heading('Log in'),
+              form(
+                async values => {
+                  localStorage.session = (await call('login', values)).token;
+                  show();
+                },
+                page.login === 'user' && field('User', 'user', { autocomplete: 'username' }),
+                field('Password', 'password', {
+                  type: 'password',
+                  autocomplete: 'current-password',
+                }),
+                el('button.primary', 'Log in'),
+              ),
+            ),
+          );
           find('input').focus();
         }
 
@@ -51,11 +72,16 @@ extension Page {
           report(null);
           find('main').replaceWith(view);
           document.title = `${fields.topic ?? fields.name ?? name} · Apus`;
-          fill(find('header'), el('b', 'Apus'), !mustLogIn && [
-            tabs(sections, fields.topic ? 'topics' : name === 'group' ? 'groups' : name),
-            !isWritable && badge('read-only', 'note'),
-            page.login && button('Log out', () => call('logout').then(forgetSession, report)),
-            el('button.wide', { onclick: help, ariaLabel: 'Keys' }, '?')]);
+          fill(
+            find('header'),
+            el('b', 'Apus'),
+            !mustLogIn && [
+              tabs(sections, fields.topic ? 'topics' : name === 'group' ? 'groups' : name),
+              !isWritable && badge('read-only', 'note.wide'),
+              page.login && button('Log out', () => call('logout').then(forgetSession, report)),
+              el('button.wide', { onclick: help, ariaLabel: 'Keys' }, '?'),
+            ],
+          );
           try {
             await (mustLogIn ? loginView : views.get(name))(view, fields);
           } catch (error) {
@@ -69,24 +95,39 @@ extension Page {
         }
 
         const keys = {
-          '/': ['Search or filter', () => { find('[type=search]')?.focus(); find('[type=search]')?.select(); }],
+          '/': [
+            'Search or filter',
+            () => {
+              find('[type=search]')?.focus();
+              find('[type=search]')?.select();
+            },
+          ],
           j: ['Next row', () => moveFocus(1)],
           k: ['Previous row', () => moveFocus(-1)],
           Enter: ['Open the row', () => find('tr:focus :is(a, button)')?.click()],
           u: ['Back', () => history.back()],
           f: ['Follow new messages', () => find('#live')?.click()],
-          ...Object.fromEntries(sections.map(name => [name[0], [`Go to ${name}`, () => go(address(name))]])),
+          ...Object.fromEntries(
+            sections.map(name => [name[0], [`Go to ${name}`, () => go(address(name))]]),
+          ),
           Escape: ['Leave a field or a dialog', () => document.activeElement.blur()],
           '?': ['This list', help],
         };
 
         function help() {
-          dialog('Keys', table(Object.entries(keys), { Key: ([key]) => el('kbd', key), Does: ([, [does]]) => does }));
+          dialog(
+            'Keys',
+            table(Object.entries(keys), {
+              Key: ([key]) => el('kbd', key),
+              Does: ([, [does]]) => does,
+            }),
+          );
         }
 
         addEventListener('keydown', event => {
           const { key, target } = event;
-          if (!keys[key] || event.ctrlKey || event.metaKey || event.altKey || find('dialog[open]')) return;
+          if (!keys[key] || event.ctrlKey || event.metaKey || event.altKey || find('dialog[open]'))
+            return;
           if (target.matches('input:not(#live)') && key !== 'Escape') {
             if (key === 'Enter' && !target.form) moveFocus(1);
           } else if (key !== 'Enter' || target.matches('tr')) {

@@ -66,8 +66,9 @@ extension Page {
         .number, .tight { white-space: nowrap; font-variant-numeric: tabular-nums; }
         .tight { width: 1%; }
         .third { width: 30%; }
+        ::placeholder { color: var(--note); }
         .key, .rest { max-width: 0; overflow: hidden; text-overflow: ellipsis; white-space: nowrap; }
-        .key { width: 20%; }
+        .key { width: 20%; min-width: 110px; }
         .rest { width: 60%; }
         .empty { margin: 0; padding: 20px; text-align: center; }
 
@@ -83,6 +84,7 @@ extension Page {
 
         dialog { width: 560px; padding: 0 22px 22px; }
         dialog::backdrop { background: #0007; }
+        pre span { display: inline-block; }
         dialog pre { background: var(--back); }
         .fields { display: grid; grid-template-columns: 100%; gap: 14px; }
         .fields > * { margin: 0; }
