@@ -63,11 +63,17 @@ let package = Package(
         module("Networking", ["ApusPrimitives", "CApusPlatform"]),
         module("Security", ["ApusPrimitives", "CApusPlatform"]),
         module("Coordination", ["ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives"]),
+        module(
+            "Console",
+            [
+                "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
+                "ApusPrimitives",
+            ]),
         module("Replication", ["ApusRecordFormat", "ApusPrimitives"]),
         module(
             "Server",
             [
-                "ApusCoordination", "ApusReplication", "LogCore", "ApusWireProtocol",
+                "ApusConsole", "ApusCoordination", "ApusReplication", "LogCore", "ApusWireProtocol",
                 "ApusNetworking", "ApusSecurity",
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
@@ -100,7 +106,7 @@ let package = Package(
             "ApusSimulate",
             [
                 "ApusSimulation", "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol",
-                "ApusRecordFormat",
+                "ApusSecurity", "ApusRecordFormat",
                 "ApusPrimitives",
             ], path: "Sources/simulate"),
         executable(
@@ -120,6 +126,12 @@ let package = Package(
         tests("LogCoreTests", ["LogCore", "ApusRecordFormat", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
+        tests(
+            "ConsoleTests",
+            [
+                "ApusConsole", "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking",
+                "ApusSecurity", "ApusPrimitives",
+            ]),
         tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
         tests(
             "CoordinationTests",

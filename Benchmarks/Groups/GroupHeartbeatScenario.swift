@@ -39,7 +39,7 @@ struct GroupHeartbeatScenario: Scenario {
     private static func beats<Member: GroupMember>(
         _: Member.Type, _ bench: Workbench, _ directory: String, _ count: Int
     ) throws(BenchmarkFailed) -> (Double, Exchange) {
-        let broker = try bench.startBroker(in: directory)
+        let broker = try bench.startBroker(in: directory, ["group.initial.rebalance.delay.ms=3000"])
         let members = try SettledGroups<Member>(
             broker, members: count, groups: groups, topic: "shared"
         ).members

@@ -26,7 +26,8 @@ struct GroupSettleScenario: Scenario {
         var processor = Double.infinity
         let seconds = try bench.best { () throws(BenchmarkFailed) in
             try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                let broker = try bench.startBroker(in: directory)
+                let broker = try bench.startBroker(
+                    in: directory, ["group.initial.rebalance.delay.ms=3000"])
                 let settled = try SettledGroups<Member>(
                     broker, members: total, groups: groups, topic: Self.topic)
                 let counts = try OffsetsLog(broker).rebalances()

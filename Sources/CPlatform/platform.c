@@ -62,4 +62,7 @@ static int release_read_only(struct dl_phdr_info *program, size_t size, void *un
     return 1; // The program itself comes first; its libraries are shared with others.
 }
 
-void apus_release_start_data(void) { dl_iterate_phdr(release_read_only, NULL); }
+void apus_release_start_data(void) {
+    dl_iterate_phdr(release_read_only, NULL);
+    malloc_trim(0);
+}

@@ -35,3 +35,8 @@ int apus_start(const char *program, char *const arguments[], int output, int err
 }
 
 const char *apus_program_path(void) { return (const char *)getauxval(AT_EXECFN); }
+
+int apus_is_ignored(int number) {
+    struct sigaction action;
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}

@@ -8,6 +8,8 @@ package protocol EventLoop: AnyObject, Sendable {
     var now: MonotonicTime { get }
     /// Whether the caller runs on this loop.
     var isCurrent: Bool { get }
+    /// The time that all turns so far have taken. From any thread.
+    var busyNanoseconds: Int64 { get }
 
     /// Runs `job` once on the loop: later in the same turn or in the next one when called from it,
     /// else as soon as it wakes. Jobs of one caller keep their order. A loop that has ended drops the
@@ -23,6 +25,9 @@ package protocol EventLoop: AnyObject, Sendable {
 }
 
 extension EventLoop {
+    /// Of a loop that does not measure.
+    package var busyNanoseconds: Int64 { 0 }
+
     /// Runs `job` at once where the caller is on this loop, else soon.
     package func enter(_ job: @escaping @Sendable () -> Void) {
         if isCurrent { job() } else { execute(job) }

@@ -47,8 +47,9 @@ public struct Queue<Element> {
     /// Takes the first element off; nil when there is none.
     @discardableResult @inlinable public mutating func popFirst() -> Element? {
         if isEmpty { return nil }
-        let element = places[head]
-        places[head] = nil
+        // A queue that is mostly empty pays for nothing else.
+        if places.count == 1, places.capacity <= Self.smallCount { return places.removeLast() }
+        let element = places[head].take()
         head += 1
         trim()
         return element

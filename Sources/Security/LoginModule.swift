@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// What `sasl.jaas.config` says: a class of Java's, of which the name tells the mechanism, and its options.
 ///
 ///     org.apache.kafka.common.security.plain.PlainLoginModule required
@@ -25,7 +27,13 @@ public struct LoginModule: Sendable {
     }
 
     /// The password of a client, for PLAIN.
-    public func password(of user: String) -> Secret? { options["user_" + user] }
+    public func password(of user: String) -> Secret? {
+        let name = "user_" + user
+        guard let index = options.index(forKey: name), options[index].key.isSpelt(as: name) else {
+            return nil
+        }
+        return options[index].value
+    }
 
     /// - Throws: a sentence that holds no secret.
     public init(_ text: String) throws(LoginRefused) {

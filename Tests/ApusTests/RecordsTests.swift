@@ -136,7 +136,7 @@ internal import Testing
         let errors = Output(.memory)
         let clock = PosixClock()
         let end = clock.monotonic().adding(milliseconds: 300_000)
-        let long = Bytes(String(repeating: "x", count: 1000) + "\n")
+        let long = Bytes(String(repeating: "x", count: 50_000) + "\n")
         let shell = Shell.inMemory("/", errors: errors) {
             // It does not end before something was said.
             errors.contents.isEmpty && clock.monotonic() < end ? long : .empty

@@ -88,7 +88,7 @@ struct QuotaTests {
         alter([
             entry("ip=0::1", 5, .connectionCreationRate), entry("ip", 9, .connectionCreationRate),
         ])
-        #expect(["::1", "::2"].map { quotas.connectionQuota(of: $0)?.value } == [5, 9])
+        #expect(quotas.connectionRates == (9, ["::1": 5]))
     }
 
     @Test("a wrong entry is refused and changes nothing")

@@ -161,9 +161,9 @@ def unread_metadata():
 
 @kind(9, reads=True)
 def tiny_elements():
-    """ListGroups with 900,000 empty names of states"""
-    names = uvarint(900_001) + bytes([1]) * 900_000
-    return itertools.repeat(request(LIST_GROUPS, 4, b"\0" + names + b"\0"))
+    """ListGroups with 60,000 empty names of states, just below the bound, and with 900,000"""
+    for count in [60_000] * 15 + [900_000]:
+        yield request(LIST_GROUPS, 4, b"\0" + uvarint(count + 1) + bytes([1]) * count + b"\0")
 
 
 @kind(10, reads=False)

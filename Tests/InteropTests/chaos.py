@@ -5,14 +5,19 @@ Idempotent producers send numbered records with acks=all to a topic with three r
 must be in sync. Every few seconds something happens to a node (`faults.py`), and it comes back. At the
 end every acknowledged record is there once, in order, and the three copies of each partition are the
 same bytes.
+
+With --secure all traffic is SASL_SSL, clients need ACLs, and everybody logs in again every few seconds.
 """
 
 import sys
 import threading
 import time
 
+import secure
+from cases.security import allow
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AclOperation, AdminClient, NewTopic, ResourceType
+from harness import require
 from trial import Trial, parser
 
 TOPIC = "chaos"
@@ -20,24 +25,24 @@ PARTITIONS = 3
 #: Small segments, so that there are closed ones, whose damage the brokers find soon.
 TOPIC_SETTINGS = {"min.insync.replicas": "2", "segment.bytes": "1048576"}
 SETTINGS = {"log.check.interval.ms": "5000", "log.check.io.max.bytes.per.second": "100000000"}
+SECURE = secure.CLOSED_NODE | {"connections.max.reauth.ms": "4000"}
 
 
 class Load(threading.Thread):
     """One producer with a partition of its own. Counts what was acknowledged."""
 
-    def __init__(self, bootstrap, partition, rate, until):
+    def __init__(self, client, partition, rate, until):
         super().__init__()
         self.partition, self.rate, self.until = partition, rate, until
         self.acknowledged, self.failed, self.sent = set(), 0, 0
         self.last, self.longest_pause = time.monotonic(), 0.0
         self.producer = Producer(
             {
-                "bootstrap.servers": bootstrap,
+                **client,
                 "acks": "all",
                 "enable.idempotence": True,
                 "linger.ms": 5,
                 "message.timeout.ms": 120_000,
-                "log_level": 0,
             }
         )
 
@@ -68,9 +73,9 @@ class Load(threading.Thread):
         self.producer.flush(120)
 
 
-def read_back(bootstrap, partition) -> list:
+def read_back(client, partition) -> list:
     """All values of a partition, in order."""
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "check", "log_level": 0})
+    consumer = Consumer(client | {"group.id": "check"})
     place = TopicPartition(TOPIC, partition, 0)
     _, end = consumer.get_watermark_offsets(place, timeout=60)
     consumer.assign([place])
@@ -108,8 +113,13 @@ def copies(cluster, partition) -> set:
     return found
 
 
-def wait_for_sync(bootstrap):
-    admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
+def wait_for_topic(cluster):
+    logs = [node.directory / "data" / f"{TOPIC}-0" for node in cluster.brokers]
+    require("every broker has the topic", True, lambda: all(log.exists() for log in logs))
+
+
+def wait_for_sync(client):
+    admin = AdminClient(client)
     deadline = time.monotonic() + 90
     while time.monotonic() < deadline:
         partitions = admin.list_topics(TOPIC, timeout=30).topics[TOPIC].partitions.values()
@@ -130,21 +140,29 @@ def wait_for_healing(cluster):
 
 def try_out(trial) -> list:
     cluster, options = trial.cluster, trial.options
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+    operator = client = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
+    if options.secure:
+        operator = secure.librdkafka(cluster.bootstrap, "PLAIN", user="node")
+        client = secure.librdkafka(cluster.bootstrap, "PLAIN")
+    admin = AdminClient(operator)
+    if options.secure:
+        # Before the topic: a broker that knows the topic then knows the rule.
+        allow(admin, "alice", AclOperation.WRITE, ResourceType.TOPIC, TOPIC)
     topic = NewTopic(TOPIC, PARTITIONS, 3, config=TOPIC_SETTINGS)
     admin.create_topics([topic])[TOPIC].result(30)
+    wait_for_topic(cluster)
 
-    loads = [Load(cluster.bootstrap, p, options.rate, trial.until) for p in range(PARTITIONS)]
+    loads = [Load(client, p, options.rate, trial.until) for p in range(PARTITIONS)]
     for load in loads:
         load.start()
     trial.disturb()
     for load in loads:
         load.join()
-    wait_for_sync(cluster.bootstrap)
+    wait_for_sync(operator)
     wait_for_healing(cluster)
     faults = []
     for load in loads:
-        faults += check(load, read_back(cluster.bootstrap, load.partition))
+        faults += check(load, read_back(operator, load.partition))
         if load.failed:
             faults.append(f"partition {load.partition}: {load.failed} records were given up")
     cluster.stop()
@@ -160,7 +178,11 @@ def try_out(trial) -> list:
 def main() -> int:
     options = parser(__doc__)
     options.add_argument("--rate", type=int, default=1000, help="records a second and partition")
-    return Trial(options.parse_args(), SETTINGS).run(try_out)
+    options.add_argument("--secure", action="store_true", help="TLS, logins and an authorizer")
+    given = options.parse_args()
+    if given.secure and given.machines:
+        options.error("--secure does not go with --machines: the certificate is for 127.0.0.1")
+    return Trial(given, SETTINGS | (SECURE if given.secure else {})).run(try_out)
 
 
 if __name__ == "__main__":

@@ -82,7 +82,8 @@ class Cluster:
             self.nodes.append(node)
             return node
 
-        mine = [("PLAINTEXT", port) for port in clients]
+        listener = (settings or {}).get("inter.broker.listener.name", "PLAINTEXT")
+        mine = [(listener, port) for port in clients]
         theirs = [("CONTROLLER", port) for port in controllers]
         if controllerd:
             self.brokers = [

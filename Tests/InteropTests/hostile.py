@@ -49,11 +49,6 @@ class MeasuredBroker(Broker):
         with open(f"/proc/{self.process.pid}/status") as status:
             return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
 
-    def processor_seconds(self) -> float:
-        with open(f"/proc/{self.process.pid}/stat") as stat:
-            user, system = stat.read().rsplit(")", 1)[1].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
-
 
 def attack(address, number, seconds):
     """A hostile client, which always comes back."""

@@ -111,9 +111,12 @@ def header(key: int, version: int, correlation: int, client="interop") -> bytes:
 class Connection:
     """One socket. Requests get correlation ids 1, 2, 3 …; `answer` checks them in that order."""
 
-    def __init__(self, address: str, seconds: float = 15):
+    def __init__(self, address: str, seconds: float = 15, tls=None):
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=seconds)
+        if tls:
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.asked = self.answered = 0
 
     def frame(self, key, version, body=b"", client="interop") -> bytes:

@@ -57,6 +57,29 @@ struct LoopTests {
         }
     }
 
+    @Test("many slow timers that are due together keep no connection waiting")
+    func slowTimers() throws {
+        let fixture = try Fixture(onFrame: echo)
+        let (client, loop) = (try fixture.connect(), fixture.group.loops[0])
+        let began = Tally()
+        let left = Atomic(1000)
+        loop.execute {
+            for _ in 0..<1000 {
+                _ = loop.schedule(at: loop.now) {
+                    began.add()
+                    if left.subtract(1, ordering: .relaxed).newValue > 0 {
+                        PosixClock().pause(milliseconds: 10)
+                    }
+                }
+            }
+        }
+        #expect(began.wait())
+        try client.write(framed([1]))
+        #expect(try client.readFrame() == [1])
+        let waiting = left.exchange(0, ordering: .relaxed)
+        #expect(waiting > 0)
+    }
+
     /// Work without end, of which every piece has the loop begin the next one at once.
     private final class Chain: Sendable {
         private let loop: any EventLoop

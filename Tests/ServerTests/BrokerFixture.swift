@@ -56,7 +56,8 @@ final class BrokerFixture {
         let network = wrap(try EventLoopGroup(count: 2, world: world, limits: limits))
         do {
             return try Broker.start(
-                configuration, world: world, network: network, connectionLimits: limits
+                configuration, world: world, network: network, connectionLimits: limits,
+                memory: configuration.memoryMax.map { MemoryShares(configuration, of: $0) }
             ) { reason in
                 log.write(.error, "failed: \(reason)")
             }

@@ -96,7 +96,9 @@ struct CoordinatorTests {
 
     @Test("a member that waits for others is answered when the broker stops")
     func stopWhileJoining() throws {
-        let fixture = try broker(["offsets.topic.num.partitions=1"])
+        let fixture = try broker([
+            "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=10000",
+        ])
         let client = try GroupClient(fixture)
         _ = try client.find()
         var request = JoinGroupRequest()
@@ -110,7 +112,9 @@ struct CoordinatorTests {
         var describe = DescribeGroupsRequest()
         describe.groups = ["g"]
         let other = try fixture.connect()
-        while try other.call(describe, version: 5).groups[0].groupState != "PreparingRebalance" {}
+        try eventually {
+            try other.call(describe, version: 5).groups[0].groupState == "PreparingRebalance"
+        }
         try fixture.restart()
         let answer = try client.client.receive(
             JoinGroupRequest.self, version: 3, correlation: correlation)

@@ -156,6 +156,22 @@ struct HeavyRequestTests {
         #expect(versions.errorCode == 0)
     }
 
+    @Test("the metadata of many partitions is put together away from the loops")
+    func muchMetadata() throws {
+        let lane = HeldLane(.requests)
+        let fixture = try BrokerFixture(background: lane)
+        defer { lane.release() }
+        let client = try fixture.connect()
+        try client.createTopic("t", partitions: 1001)
+        #expect(try client.call(MetadataRequest(), version: 9).topics.isEmpty)
+        let asked = try client.send(MetadataRequest(), version: 0)
+        lane.waitUntilReached()
+        #expect(!client.hasAnswer)
+        lane.release()
+        let answer = try client.receive(MetadataRequest.self, version: 0, correlation: asked)
+        #expect(answer.topics.map(\.partitions.count) == [1001])
+    }
+
     @Test("settings of more than a few topics are put together away from the loops")
     func manySettings() throws {
         let lane = HeldLane(.requests)

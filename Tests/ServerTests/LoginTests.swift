@@ -65,7 +65,9 @@ import Testing
         var change = AlterUserScramCredentialsRequest()
         change.upsertions = [upsertion]
         #expect(try fixture.admin.call(change).results.map(\.errorCode) == [0])
-        #expect(try fixture.connect().login(mechanism, user: "dave", "secret").errorCode == 0)
+        let dave = try fixture.connect()
+        #expect(try dave.login(mechanism, user: "dave", "secret").errorCode == 0)
+        #expect(try dave.call(MetadataRequest()).brokers.count == 1)
         let refused = ErrorCode.saslAuthenticationFailed.rawValue
         #expect(try fixture.connect().login(mechanism, user: "dave", "Secret").errorCode == refused)
 
@@ -77,6 +79,7 @@ import Testing
         var removal = AlterUserScramCredentialsRequest()
         removal.deletions = [deletion]
         #expect(try fixture.admin.call(removal).results.map(\.errorCode) == [0])
+        #expect(throws: FixtureError.self) { try dave.call(MetadataRequest()) }
         #expect(try fixture.connect().login(mechanism, user: "dave", "secret").errorCode == refused)
         #expect(
             try fixture.admin.call(removal).results.map(\.errorCode)

@@ -55,18 +55,14 @@ extension TestClient {
         _ name: String, partitions: Int32 = 1, replicas: Int16 = 1,
         settings: [(String, String)] = []
     ) throws {
-        var topic = CreateTopicsRequest.CreatableTopic()
-        topic.name = name
-        topic.numPartitions = partitions
-        topic.replicationFactor = replicas
-        topic.configs = settings.map { name, value in
+        var request = creation(name, partitions: partitions, replicas: replicas)
+request.topics[0].configs = settings.map { name, value in
             var config = CreateTopicsRequest.CreatableTopicConfig()
             config.name = name
             config.value = value
             return config
         }
-        var request = CreateTopicsRequest()
-        request.topics = [topic]
+        
         request.timeoutMs = 10_000
         let response = try call(request)
         #expect(response.topics.map(\.errorCode) == [0], "\(response.topics)")

@@ -45,13 +45,22 @@ final class SecureFixture {
         _ user: String, _ operation: Operation, type: Int8 = 2, _ name: String, pattern: Int8 = 3,
         permission: Int8 = 3
     ) throws {
+        try admin.allow(user, operation, type: type, name, pattern: pattern, permission: permission)
+    }
+}
+
+extension TestClient {
+    func allow(
+        _ user: String, _ operation: SecureFixture.Operation, type: Int8 = 2, _ name: String,
+        pattern: Int8 = 3, permission: Int8 = 3
+    ) throws {
         var rule = CreateAclsRequest.AclCreation()
         (rule.resourceType, rule.resourceName, rule.resourcePatternType) = (type, name, pattern)
         (rule.principal, rule.host) = ("User:\(user)", "*")
         (rule.operation, rule.permissionType) = (operation.rawValue, permission)
         var request = CreateAclsRequest()
         request.creations = [rule]
-        #expect(try admin.call(request).results.first?.errorCode == 0)
+        #expect(try call(request).results.first?.errorCode == 0)
     }
 }
 

@@ -10,9 +10,11 @@ struct ImportTests {
         "WireProtocol": ["Primitives"],
         "Networking": ["Primitives", "CPlatform"],
         "Coordination": ["WireProtocol", "RecordFormat", "Primitives"],
+        "Console": ["WireProtocol", "RecordFormat", "Networking", "Security", "Primitives"],
         "Replication": ["RecordFormat", "Primitives"],
         "Security": ["Primitives", "CPlatform"],
         "Server": [
+            "Console",
             "Coordination", "Replication", "Security", "LogCore", "WireProtocol", "Networking",
             "RecordFormat", "Primitives",
         ],
@@ -26,7 +28,7 @@ struct ImportTests {
         "apus": ["Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Primitives"],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Primitives",
+            "Security", "Primitives",
         ],
         "wiregen": [],
         "Benchmarks": [

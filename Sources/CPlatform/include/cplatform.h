@@ -57,4 +57,7 @@ int apus_start(const char *program, char *const arguments[], int output, int err
 // The path under which this program was started; NULL where the system does not say.
 const char *apus_program_path(void);
 
+/// Whether this process ignores the signal.
+int apus_is_ignored(int number);
+
 #endif

@@ -109,43 +109,13 @@ private struct ClientSettings {
         if values[check] != nil {
             tls.checksHost = try choice(check, among: ["HTTPS", "NONE"]) == "HTTPS"
         }
-        try limitVersions(of: &tls)
+        try tls.limit(toVersions: self["ssl.enabled.protocols"], suites: self["ssl.cipher.suites"])
         return tls
     }
 
     private func store(_ location: String, or inline: String) throws -> TLSSettings.Store? {
         if let text = self[inline] { return .init(content: Bytes(text)) }
-        guard let path = self[location] else { return nil }
-        let store: TLSSettings.Store
-        do { store = .init(content: try files.readAll(path, limit: 16 << 20)) } catch {
-            throw ClientError.invalid("\(error); name a PEM or PKCS#12 file")
-        }
-        if store.content.isEmpty {
-            throw ClientError.invalid("\(path) is empty; name a PEM or PKCS#12 file")
-        }
-        guard store.isJavaKeyStore else { return store }
-        throw ClientError.invalid(
-            "\(path) is a JKS store; convert it: keytool -importkeystore -srckeystore \(path) "
-                + "-destkeystore \(path).p12 -deststoretype PKCS12")
-    }
-
-    private func limitVersions(of tls: inout TLSSettings) throws {
-        func list(_ name: String) -> [Substring]? { self[name]?.split { ",: ".contains($0) } }
-        let versions = list("ssl.enabled.protocols") ?? ["TLSv1.2", "TLSv1.3"]
-        var (hasOld, hasNew) = (versions.contains("TLSv1.2"), versions.contains("TLSv1.3"))
-        if let names = list("ssl.cipher.suites") {
-            let byIsNew = Dictionary(grouping: names) {
-                $0.hasPrefix("TLS_AES") || $0.hasPrefix("TLS_CHACHA")
-            }
-            tls.ciphers = byIsNew[false]?.joined(separator: ":")
-            tls.suites = byIsNew[true]?.joined(separator: ":")
-            (hasOld, hasNew) = (hasOld && tls.ciphers != nil, hasNew && tls.suites != nil)
-        }
-        guard hasOld || hasNew else {
-            throw ClientError.invalid(
-                "ssl.enabled.protocols and ssl.cipher.suites: TLSv1.2 or TLSv1.3 expected")
-        }
-        tls.versions = (hasOld ? .tls12 : .tls13)...(hasNew ? .tls13 : .tls12)
+        return try self[location].map { try .init(at: $0, files) }
     }
 
     // MARK: Logins

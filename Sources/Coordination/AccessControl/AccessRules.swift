@@ -1,5 +1,6 @@
 package import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// All access rules of a cluster, found by the resource that somebody wants and by who that is.
 ///
@@ -192,12 +193,13 @@ package struct AccessPolicy: Equatable, Sendable {
 }
 
 /// Who somebody is and what the rules say, for one request.
-package struct Access: Sendable {
+package final class Access: Sendable {
     package let principal: Principal
     package var host: String { client.text }
     private let client: ClientHost
     package let image: MetadataImage
     private let policy: AccessPolicy
+    private let denial = Mutex<Denial?>(nil)
 
     package init(
         of principal: Principal, from host: String, by policy: AccessPolicy, in image: MetadataImage
@@ -210,9 +212,15 @@ package struct Access: Sendable {
 
     package func allows(_ wish: AccessOperation, _ resource: AccessResource) -> Bool {
         if policy.superUsers.contains(principal) { return true }
-        return image.accessRules.verdict(on: wish, of: principal, from: client, for: resource)
+        let isAllowed =
+            image.accessRules.verdict(on: wish, of: principal, from: client, for: resource)
             ?? policy.allowsWithoutRules
+        if !isAllowed { denial.withLock { $0 = Denial(wish: wish, resource: resource) } }
+        return isAllowed
     }
+
+    /// The last thing to which `allows` said no.
+    package var lastDenial: Denial? { denial.withLock { $0 } }
 
     /// Whether there may be a resource of the type with which it is allowed.
     package func allowsSomewhere(_ wish: AccessOperation, with type: AccessResourceType) -> Bool {
@@ -234,5 +242,20 @@ package struct Access: Sendable {
             let bit = Int32(1) << Int32(operation.rawValue)
             return operations & bit != 0 && allows(operation, resource) ? bits | bit : bits
         }
+    }
+}
+
+/// What somebody wanted and was not allowed.
+package struct Denial: Sendable, CustomStringConvertible {
+    let wish: AccessOperation
+    let resource: AccessResource
+
+    /// Such as `Write on Topic 'orders'`.
+    package var description: String {
+        func capitalized(_ word: String) -> String {
+            word.prefix(1).uppercased() + word.dropFirst()
+        }
+        let name = String(decoding: resource.name.utf8.prefix(255), as: UTF8.self)
+        return "\(capitalized("\(wish)")) on \(capitalized("\(resource.type)")) '\(name)'"
     }
 }

@@ -37,7 +37,7 @@ struct AddressRange: Hashable, Sendable {
     /// nil for another form, and for an IPv4 range in IPv6 notation.
     init?(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2, !text.utf8.contains(0), let base = IPAddress(parts[0]),
+        guard parts.count == 2, let base = IPAddress(parts[0]),
             (base.width == 128) == text.utf8.contains(UInt8(ascii: ":")),
             let length = UInt8(parts[1]), "\(length)" == parts[1], length <= base.width
         else { return nil }

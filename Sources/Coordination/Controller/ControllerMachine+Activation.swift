@@ -41,6 +41,7 @@ extension ControllerMachine {
             name: MetadataVersion.featureName, level: settings.initialMetadataVersion.rawValue)
         // The version stands first: it says how the rest is written.
         return ([version] + settings.initialFeatures).map { .featureLevel(.init($0)) }
+            + settings.initialCredentials.map(MetadataRecord.userScramCredential)
     }
 }
 

@@ -50,15 +50,36 @@ extension ControllerMachine {
             record.fenced = true
             let isClean = image.broker(id)?.epoch.rawValue == request.previousBrokerEpoch
             records =
-                isClean
-                ? leadershipRecords(return: id, context)
-                : leadershipRecords(.lost(id), without: id)
+                if !isClean {
+                    leadershipRecords(.lost(id), without: id)
+                } else if settings.isAlone, let renewals = renewals(of: id, in: record.logDirs) {
+                    renewals
+                } else { leadershipRecords(return: id, context) }
         }
         records.append(.registerBroker(record))
         response.brokerEpoch = record.brokerEpoch
         // The registration comes last: should only some of the records be committed, the broker
         // registers again and the rest follows.
         return Decision(response, records: records, isAtomic: false)
+    }
+
+    /// A new leader epoch for each partition of a broker that is alone; nil unless it leads all of them by itself, in
+    /// directories that it still has.
+    ///
+    /// Nobody can see that it leads while it is fenced. Taking each partition away and giving it back would be half of a start.
+    private func renewals(of broker: BrokerID, in directories: [UUID128]) -> [MetadataRecord]? {
+        guard image.broker(broker)?.directories == directories else { return nil }
+        var records: [MetadataRecord] = []
+        for topic in image.topics.values {
+            for partition in topic.partitions {
+                guard partition.leader == broker, partition.replicas.count == 1 else { return nil }
+                var record = PartitionChangeRecord()
+                (record.topicId, record.partitionId) = (topic.id, partition.index.rawValue)
+                record.leader = broker.rawValue
+                records.append(.partitionChange(record))
+            }
+        }
+        return records
     }
 
     /// Lets a registered broker lead: partitions that had no leader and are in sync on it get one.

@@ -54,7 +54,7 @@ package struct ControllerMachine: Sendable {
 }
 
 /// The node's settings that the controller goes by.
-package struct ControllerSettings: Equatable, Sendable {
+package struct ControllerSettings: Sendable {
     /// `num.partitions`
     package let defaultPartitionCount: Int32
     /// `default.replication.factor`
@@ -63,12 +63,16 @@ package struct ControllerSettings: Equatable, Sendable {
     package let minimumInSync: Int
     /// `delete.topic.enable`
     package let topicDeletionEnabled: Bool
+    /// The cluster is one process, which no other node can reach.
+    package var isAlone = false
     /// How many replicas each internal topic is to have, once there are as many brokers.
     package let internalReplicationFactors: [String: Int16]
     /// The level that a new cluster starts at.
     package let initialMetadataVersion: MetadataVersion
     /// Other features that a new cluster starts with.
     package let initialFeatures: [FeatureLevel]
+    /// The users that a new cluster starts with.
+    let initialCredentials: [UserScramCredentialRecord]
     /// What this release can work with, `metadata.version` among it.
     package let supportedFeatures: [FeatureRange]
 
@@ -88,7 +92,7 @@ package struct ControllerSettings: Equatable, Sendable {
         minimumInSync: Int = 1, topicDeletionEnabled: Bool = true,
         internalReplicationFactors: [String: Int16] = [:],
         initialMetadataVersion: MetadataVersion = .initial,
-        initialFeatures: [FeatureLevel] = [],
+        initialFeatures: [FeatureLevel] = [], initialCredentials: [UserScramCredentialRecord] = [],
         supportedFeatures: [FeatureRange] = [MetadataVersion.supportedFeature]
     ) {
         precondition(
@@ -100,6 +104,7 @@ package struct ControllerSettings: Equatable, Sendable {
         self.internalReplicationFactors = internalReplicationFactors
         self.initialMetadataVersion = initialMetadataVersion
         self.initialFeatures = initialFeatures
+        self.initialCredentials = initialCredentials
         self.supportedFeatures = supportedFeatures
     }
 }

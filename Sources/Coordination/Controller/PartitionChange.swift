@@ -50,12 +50,12 @@ struct PartitionChange {
             after.leaderEpoch = LeaderEpoch(before.leaderEpoch.rawValue &+ 1)
         }
         after.partitionEpoch = PartitionEpoch(before.partitionEpoch.rawValue &+ 1)
-        record.isr = changed(\.isr)
-        record.replicas = changed(\.replicas)
-        record.addingReplicas = changed(\.addingReplicas)
-        record.removingReplicas = changed(\.removingReplicas)
-        record.eligibleLeaderReplicas = changed(\.eligibleLeaderReplicas)
-        record.lastKnownElr = changed(\.lastKnownEligibleLeaderReplicas)
+        record.isr = changed { $0.isr }
+        record.replicas = changed { $0.replicas }
+        record.addingReplicas = changed { $0.addingReplicas }
+        record.removingReplicas = changed { $0.removingReplicas }
+        record.eligibleLeaderReplicas = changed { $0.eligibleLeaderReplicas }
+        record.lastKnownElr = changed { $0.lastKnownEligibleLeaderReplicas }
         if after.leaderRecoveryState != before.leaderRecoveryState {
             record.leaderRecoveryState = after.leaderRecoveryState.rawValue
         }
@@ -65,9 +65,8 @@ struct PartitionChange {
         return .partitionChange(record)
     }
 
-    private func changed(_ list: KeyPath<PartitionImage, [BrokerID]>) -> [Int32]? {
-        after[keyPath: list] == before[keyPath: list]
-            ? nil : after[keyPath: list].map(\.rawValue)
+    private func changed(_ list: (PartitionImage) -> [BrokerID]) -> [Int32]? {
+        list(after) == list(before) ? nil : list(after).map(\.rawValue)
     }
 
     private mutating func endReassignment() {

@@ -64,7 +64,20 @@ extension MetadataImage {
     ) -> UserScramCredentialRecord? {
         guard
             case .userScramCredential(let record)? =
-                retained[RetainedKey(scramOf: user, mechanism)]?.record
+                retained[RetainedKey(scramOf: user, mechanism)]?.record,
+            record.name.isSpelt(as: user)
+        else { return nil }
+        return record
+    }
+
+    /// That of the user whose name comes first.
+    package func firstScramCredential(mechanism: Int8) -> UserScramCredentialRecord? {
+        guard
+            let key = retained.keys.from(RetainedKey(scramOf: "", mechanism)).first(where: { _ in
+                true
+            }),
+            case .userScramCredential(let record)? = retained[key]?.record,
+            record.mechanism == mechanism
         else { return nil }
         return record
     }

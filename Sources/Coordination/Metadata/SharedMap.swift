@@ -4,10 +4,11 @@
 /// n/256 entries) and one run of keys (at most `SortedKeys.runLimit`), not the whole, so that a new
 /// image of a big cluster is cheap while readers still hold the old one. A lookup is two hashes.
 /// Iteration follows `<` of the keys and is therefore the same in every process.
+@usableFromInline
 package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>: Sendable {
     private static var shardCount: Int { 256 }
 
-    private var shards: [[Key: Value]]
+    @usableFromInline var shards: [[Key: Value]]
     private var order = SortedKeys<Key>()
 
     package init() {
@@ -25,13 +26,14 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
         order.lazy.compactMap { self[$0] }
     }
 
-    private static func shard(of key: Key) -> Int {
+    @inlinable static func shard(of key: Key) -> Int {
         // The upper bits: a shard's own table goes by the lower ones.
         Int(truncatingIfNeeded: UInt(bitPattern: key.hashValue) >> (UInt.bitWidth - 8))
     }
 
-    package subscript(key: Key) -> Value? {
-        get { shards[Self.shard(of: key)][key] }
+    @usableFromInline package subscript(key: Key) -> Value? {
+        // Compiled for its caller's types: each request looks up a topic.
+        @inlinable get { shards[Self.shard(of: key)][key] }
         set {
             let shard = Self.shard(of: key)
             if let newValue {
@@ -53,8 +55,9 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
 }
 
 extension SharedMap: Equatable where Value: Equatable {
-    package static func == (left: Self, right: Self) -> Bool {
-        left.order == right.order && left.order.allSatisfy { left[$0] == right[$0] }
+    /// Costs nothing for shards that both share.
+    @usableFromInline package static func == (left: Self, right: Self) -> Bool {
+        left.count == right.count && left.shards == right.shards
     }
 }
 

@@ -18,6 +18,8 @@ package struct ClientQuotas: Equatable, Sendable {
     /// How many entities have each kind. No count is 0.
     private var counts: [QuotaKind: Int] = [:]
 
+    package init() {}
+
     /// Costs one comparison.
     package var isEmpty: Bool { byEntity.isEmpty }
 
@@ -45,11 +47,17 @@ package struct ClientQuotas: Equatable, Sendable {
         return best(.named(user)) ?? best(.default) ?? best(.absent)
     }
 
-    /// The `connection_creation_rate` of an address, given as connections show it.
-    package func connectionQuota(of address: String) -> Quota? {
-        let own = QuotaEntity(ip: .named(address))
-        return quota(.connectionCreationRate, of: own, sharedBy: own)
-            ?? quota(.connectionCreationRate, of: QuotaEntity(ip: .default), sharedBy: own)
+    /// The default `connection_creation_rate`, and that of single addresses as connections show them.
+    package var connectionRates: (Int?, [String: Int]) {
+        func rate(_ entity: QuotaEntity) -> Int? {
+            byEntity[entity]?[.connectionCreationRate].flatMap { Int(exactly: $0.rounded(.down)) }
+        }
+        var own: [String: Int] = [:]
+        // Addresses come first.
+        for entity in byEntity.keys.prefix(while: { $0.ip != .absent }) {
+            if let address = entity.ip.text { own[address] = rate(entity) }
+        }
+        return (rate(QuotaEntity(ip: .default)), own)
     }
 
     private func quota(_ kind: QuotaKind, of source: QuotaEntity, sharedBy: QuotaEntity) -> Quota? {

@@ -62,7 +62,7 @@ package struct QuotaLedger: Sendable {
         return Int32(exactly: max(0, delay).rounded(.up)) ?? .max
     }
 
-    /// Records work that can be refused: controller mutations (KIP-599) and connections. Any amount
+    /// Records work that can be refused: controller mutations (KIP-599). Any amount
     /// is admitted unless the client is in debt already. A refusal is not charged.
     ///
     /// - Returns: nil if admitted, else the milliseconds after which to try again.

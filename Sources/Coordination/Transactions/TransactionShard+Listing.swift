@@ -27,24 +27,21 @@ extension TransactionShard {
     }
 
     /// The ids that pass every filter; an empty one lets all through. In the order of the ids.
-    ///
-    /// - Parameter pattern: over transactional ids.
     package mutating func list(
-        _ request: ListTransactionsRequest, pattern: TopicPattern?, _ call: ShardCall
+        _ filter: TransactionFilter, _ call: ShardCall
     ) -> [TransactionEffect] {
-        let (states, producers) = (Set(request.stateFilters), Set(request.producerIdFilters))
+        let (states, producers) = (filter.states, filter.producers)
         var listed: [ListTransactionsResponse.TransactionState] = []
         for id in entries.keys {
             guard let producer = entries[id]?.producer else { continue }
             let name = producer.status.name
             if !states.isEmpty, !states.contains(name) { continue }
             if !producers.isEmpty, !producers.contains(producer.id.rawValue) { continue }
-            if request.durationFilter >= 0,
-                !producer.isOpen(since: call.now.wall, request.durationFilter)
+            if filter.duration >= 0,
+                !producer.isOpen(since: call.now.wall, filter.duration)
             {
                 continue
             }
-            if let pattern, !pattern.matches(id) { continue }
             var state = ListTransactionsResponse.TransactionState()
             state.transactionalId = id
             state.producerId = producer.id.rawValue
@@ -55,6 +52,19 @@ extension TransactionShard {
     }
 
     package var overview: TransactionOverview { TransactionOverview(entries: entries) }
+}
+
+/// What ListTransactions asks of all shards. Its pattern is too much work for one of their steps.
+package struct TransactionFilter: Sendable {
+    let states: Set<String>
+    let producers: Set<Int64>
+    let duration: Int64
+
+    package init(_ request: ListTransactionsRequest) {
+        states = Set(request.stateFilters)
+        producers = Set(request.producerIdFilters)
+        duration = request.durationFilter
+    }
 }
 
 extension TransactionalProducer {

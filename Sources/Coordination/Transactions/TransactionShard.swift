@@ -56,11 +56,21 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     var expiryPosition: String?
     private var lastOrder: UInt64 = 0
     private var isActive = false
+    let memory: MemoryAllowance
+    /// What its ids take of `memory`.
+    private var taken = 0
 
-    package init(settings: TransactionSettings, cluster: MetadataImage) {
+    /// - Parameter memory: for the ids of all shards. While it is used up, no new id is taken.
+    package init(
+        settings: TransactionSettings, memory: MemoryAllowance = MemoryAllowance(limit: .max),
+        cluster: MetadataImage
+    ) {
         self.settings = settings
+        self.memory = memory
         self.cluster = cluster
     }
+
+    deinit { memory.take(-taken) }
 
     package mutating func perform(
         _ step: (inout TransactionShard) -> [TransactionEffect]
@@ -107,6 +117,12 @@ extension TransactionShard {
         _ producer: TransactionalProducer?, of id: String, lastEpoch: ProducerEpoch
     ) {
         if case .ongoing = producer?.phase { ongoing.insert(id) } else { ongoing.remove(id) }
+        let before = entries.count
+        defer {
+            let bytes = (entries.count - before) * (id.utf8.count + 384)
+            taken += bytes
+            memory.take(bytes)
+        }
         guard let producer else {
             entries[id] = nil
             return

@@ -131,12 +131,19 @@ enum LeaderEpochCheckpoint {
 /// `partition.metadata`: which topic the partition's directory belongs to.
 enum PartitionMetadata {
     static let fileName = "partition.metadata"
+    private static let head = "version: 0\ntopic_id: "
 
-    static func encode(_ topic: TopicID) -> Bytes { Bytes("version: 0\ntopic_id: \(topic)") }
+    static func encode(_ topic: TopicID) -> Bytes { Bytes("\(head)\(topic)") }
 
     static func decode(_ bytes: Bytes, file: String) throws(LogError) -> TopicID {
         guard let text = bytes.text else {
             throw .corrupt(file: file, position: 0, reason: "not text")
+        }
+        // As it was written, which a start finds once for each partition.
+        if text.utf8.starts(with: head.utf8),
+            let id = bytes.slice(head.utf8.count..<bytes.count).text, let topic = TopicID(id)
+        {
+            return topic
         }
         var version: Substring?
         var topic: TopicID?

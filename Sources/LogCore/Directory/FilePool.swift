@@ -178,6 +178,14 @@ private final class PooledFile: File {
         get throws(FileError) { try pool.current(slot, path) }
     }
 
+    private var writable: any File {
+        get throws(FileError) {
+            let file = try current
+            slot.noteWrite()
+            return file
+        }
+    }
+
     /// None that would stay: see `holding`.
     var descriptor: CInt? { nil }
     func holding() throws(FileError) -> any File { try current }
@@ -188,14 +196,13 @@ private final class PooledFile: File {
         unsafe try current.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
-        let file = try current
-        slot.noteWrite()
-        try file.write(chunks, at: position)
+        try writable.write(chunks, at: position)
+    }
+    func write(_ bytes: Bytes, at position: Int) throws(FileError) {
+        try writable.write(bytes, at: position)
     }
     func truncate(to size: Int) throws(FileError) {
-        let file = try current
-        slot.noteWrite()
-        try file.truncate(to: size)
+        try writable.truncate(to: size)
     }
     func synchronize() throws(FileError) {
         let file = try current

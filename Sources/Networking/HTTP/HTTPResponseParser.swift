@@ -1,7 +1,7 @@
 /// Reads the response to one GET (RFC 9112), in whatever pieces it comes. Only status 200 counts.
 ///
 /// Keeps at most one line and the body. Both are bounded, and so is the head as a whole.
-struct HTTPResponseParser {
+package struct HTTPResponseParser {
     private enum BodyEnd: Equatable {
         case close
         case length(Int)
@@ -29,13 +29,13 @@ struct HTTPResponseParser {
     private var headBytes = 0
     private var body: [UInt8] = []
 
-    init(byteLimit: Int) { self.byteLimit = byteLimit }
+    package init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     /// The body, if the end of the connection is what ends it.
-    var bodyAtClose: [UInt8]? { state == .untilClose ? body : nil }
+    package var bodyAtClose: [UInt8]? { state == .untilClose ? body : nil }
 
     /// Returns the body once it is complete.
-    mutating func take(_ bytes: [UInt8]) throws(HTTPFailure) -> [UInt8]? {
+    package mutating func take(_ bytes: [UInt8]) throws(HTTPFailure) -> [UInt8]? {
         var rest = bytes[...]
         while !rest.isEmpty, state != .done {
             switch state {

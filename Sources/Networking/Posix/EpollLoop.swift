@@ -15,7 +15,8 @@ protocol ReadinessSource: AnyObject {
 /// An event loop on a thread of its own, over epoll.
 ///
 /// A turn: wait; connections that had more to read than their share of the last one; events of
-/// descriptors; jobs from elsewhere; timers that were due when it began; jobs from here; one flush of
+/// descriptors; the line; jobs from elsewhere; timers that were due when it began, as many as there is
+/// time for; jobs from here; one flush of
 /// each connection with something to send. With nothing to do the wait has no bound.
 ///
 /// Connections whose requests take long wait in one line, and all of them together get in a turn what one
@@ -48,6 +49,7 @@ protocol ReadinessSource: AnyObject {
     private let inbox = Mutex(Inbox())
     private let thread = Atomic<UInt>(0)
     private let turns = Atomic<Int>(0)
+    private let busy = Atomic<Int64>(0)
 
     private var sources = SlotTable<any ReadinessSource>()
     private var timers = TimerHeap()
@@ -132,6 +134,8 @@ protocol ReadinessSource: AnyObject {
     }
 
     func requireCurrent() { precondition(isCurrent, "called off the event loop \(name)") }
+
+    var busyNanoseconds: Int64 { busy.load(ordering: .relaxed) }
 
     /// How often the loop has woken.
     var turnCount: Int { turns.load(ordering: .relaxed) }
@@ -220,11 +224,14 @@ protocol ReadinessSource: AnyObject {
             turns.add(1, ordering: .relaxed)
             unflushed += unflushedNextTurn
             unflushedNextTurn.removeAll(keepingCapacity: true)
-            readWaiting()
+            readUnread()
             dispatch(count)
+            serveLine()
             takeInbox()
-            while let job = timers.popDue(at: turnBegan) { job() }
+            runTimers()
             settle()
+            busy.store(
+                busyNanoseconds + look().nanoseconds - turnBegan.nanoseconds, ordering: .relaxed)
             if hasEnded { break }
         }
         for source in sources.elements { source.abandon("the process is stopping") }
@@ -287,14 +294,26 @@ protocol ReadinessSource: AnyObject {
         }
     }
 
-    private func readWaiting() {
-        if !unread.isEmpty {
-            let waiting = unread
-            unread.removeAll(keepingCapacity: true)
-            for connection in waiting { connection.readAgain() }
-        }
+    private func readUnread() {
+        if unread.isEmpty { return }
+        let waiting = unread
+        unread.removeAll(keepingCapacity: true)
+        for connection in waiting { connection.readAgain() }
+    }
+
+    /// Runs those that are due, for as long as a connection may take.
+    private func runTimers() {
+        guard let first = timers.popDue(at: turnBegan) else { return }
+        let end = look().nanoseconds + Self.nanosecondsATurn
+        first()
+        while look().nanoseconds < end, let job = timers.popDue(at: turnBegan) { job() }
+    }
+
+    private func serveLine() {
         if line.isEmpty { return }
-        let end = lastLook.nanoseconds + Self.nanosecondsATurn
+        // Answers to short requests do not wait for the long ones.
+        flush()
+        let end = look().nanoseconds + Self.nanosecondsATurn
         while let connection = line.popFirst() {
             connection.readAgain()
             if lastLook.nanoseconds >= end { return }
@@ -317,6 +336,10 @@ protocol ReadinessSource: AnyObject {
             localJobs = []
             for job in jobs { job() }
         }
+        flush()
+    }
+
+    private func flush() {
         if unflushed.isEmpty { return }
         let connections = unflushed
         unflushed.removeAll(keepingCapacity: true)

@@ -65,7 +65,10 @@ extension SocketConnection {
         takesLong = false
         receive()
         noteMemory()
-        takesLong = hasHadItsTime()
+        let tookLong = hasHadItsTime()
+        // One long turn after many short ones says that the thread had to wait, not that the peer asks for much.
+        takesLong = tookLong && (wantsNextTurn || shortTurns < 8)
+        shortTurns = tookLong ? 0 : shortTurns + 1
         if wantsNextTurn {
             wantsNextTurn = false
             readNextTurn()

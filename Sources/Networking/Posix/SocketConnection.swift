@@ -70,6 +70,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     /// What was read last took longer than a turn's share. So does the first request of a client, until it is
     /// known better: else a new connection for each would be a way around the line.
     var takesLong: Bool
+    /// Turns since the last one that took long.
+    var shortTurns = 0
     /// There is more to read than this turn had time for.
     var wantsNextTurn = false
     /// How long the frame is that the handler has at the moment.

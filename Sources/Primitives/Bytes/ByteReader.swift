@@ -8,10 +8,18 @@ public struct ByteReader: Sendable {
     @usableFromInline var cursor: Int
     /// How many more elements of arrays may be read: what little memory announces may take much time.
     public var elementsLeft = Int.max
+    /// Long text counts as elements, too, and must be `isStreamSafe`.
+    @usableFromInline var isOfPeer = false
 
     @inlinable public init(_ bytes: Bytes) {
         self.bytes = bytes
         self.cursor = 0
+    }
+
+    /// For what a peer has sent, which may have so many elements.
+    @inlinable public init(_ bytes: Bytes, elements: Int) {
+        self.init(bytes)
+        (elementsLeft, isOfPeer) = (elements, true)
     }
 
     /// How many bytes have been read.
@@ -151,6 +159,14 @@ public struct ByteReader: Sendable {
         let start = cursor
         guard let text = try readBytes(count: count).text else {
             throw DecodeError(.invalidUTF8, at: start)
+        }
+        // Shorter text has no room for a long run of marks.
+        guard count > 60, isOfPeer else { return text }
+        let isASCII = text.utf8.allSatisfy { $0 < 0x80 }
+        elementsLeft -= count / (isASCII ? 512 : 16)
+        if elementsLeft < 0 { throw DecodeError(.tooManyElements, at: start) }
+        guard isASCII || text.isStreamSafe else {
+            throw DecodeError(.invalid("text has more than 30 combining marks in a row"), at: start)
         }
         return text
     }

@@ -249,6 +249,7 @@ public struct ByteWriter: ~Copyable {
     /// - Precondition: all had room.
     public consuming func finishPayloads() -> [Payload] {
         precondition(!wasDropped, "a message that was too long to be written")
+        if inserted.isEmpty, count > 0 { return [.bytes(storage.bytes(0..<count))] }
         var pieces: [Payload] = []
         pieces.reserveCapacity(inserted.count * 2 + 1)
         var start = 0

@@ -111,8 +111,13 @@ public struct Bytes: Sendable {
 
     /// The bytes as text, or nil where they are not UTF-8.
     public var text: String? {
-        unsafe withUnsafeBytes {
-            unsafe String(validating: $0.bindMemory(to: UInt8.self), as: UTF8.self)
+        unsafe withUnsafeBytes { memory in
+            let utf8 = unsafe memory.assumingMemoryBound(to: UInt8.self)
+            // Nearly all text is ASCII, and `String(validating:)` costs it a thousand instructions.
+            if unsafe utf8.reduce(0, |) < 0x80 {
+                return unsafe String(decoding: utf8, as: UTF8.self)
+            }
+            return unsafe String(validating: utf8, as: UTF8.self)
         }
     }
 }

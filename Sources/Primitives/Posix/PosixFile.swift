@@ -40,7 +40,7 @@ final class PosixFile: File {
     }
 
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
-        if chunks.count == 1 { return try write(chunks[0], from: 0, at: position) }
+        if chunks.count == 1 { return try write(chunks[0], at: position) }
         var index = 0
         var offset = 0
         var place = position
@@ -55,8 +55,8 @@ final class PosixFile: File {
         }
     }
 
-    private func write(_ chunk: Bytes, from start: Int, at position: Int) throws(FileError) {
-        var done = start
+    func write(_ chunk: Bytes, at position: Int) throws(FileError) {
+        var done = 0
         while done < chunk.count {
             let written = unsafe chunk.withUnsafeBytes { memory in
                 unsafe pwrite(

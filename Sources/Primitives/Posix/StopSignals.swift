@@ -1,9 +1,10 @@
 internal import CApusPlatform
 internal import Glibc
 
-/// SIGTERM and SIGINT as something to wait for, instead of a handler that runs anywhere.
+/// SIGTERM, SIGINT and SIGHUP as something to wait for, instead of a handler that runs anywhere. SIGHUP stays
+/// ignored where the process began so (`nohup`).
 public struct StopSignals: Sendable {
-    /// Blocks both signals in this thread and all that it starts later; so it comes before any
+    /// Blocks the signals in this thread and all that it starts later; so it comes before any
     /// other thread. A write to a closed socket is an error value from here on, not a signal.
     public init() {
         var set = Self.set
@@ -26,6 +27,7 @@ public struct StopSignals: Sendable {
         unsafe sigemptyset(&set)
         unsafe sigaddset(&set, SIGTERM)
         unsafe sigaddset(&set, SIGINT)
+        if apus_is_ignored(SIGHUP) == 0 { unsafe sigaddset(&set, SIGHUP) }
         return set
     }
 }

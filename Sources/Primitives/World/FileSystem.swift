@@ -59,6 +59,8 @@ public protocol File: AnyObject, Sendable {
     ///
     /// After a throw any prefix may be in the file.
     func write(_ chunks: [Bytes], at position: Int) throws(FileError)
+    /// The same for one chunk.
+    func write(_ bytes: Bytes, at position: Int) throws(FileError)
     func truncate(to size: Int) throws(FileError)
     /// Returns when the content, and the size, are on stable storage (`fdatasync`).
     ///

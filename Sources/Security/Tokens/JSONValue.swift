@@ -137,6 +137,7 @@ private struct JSONReader {
             switch byte {
             case UInt8(ascii: "\""):
                 guard let text = Bytes(bytes).text else { throw malformed("UTF-8") }
+                guard text.isStreamSafe else { throw malformed("fewer combining marks") }
                 return text
             case UInt8(ascii: "\\"): bytes += try escaped()
             default: bytes.append(byte)

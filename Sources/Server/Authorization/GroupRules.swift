@@ -61,12 +61,17 @@ extension OffsetFetchRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<OffsetFetchResponse> {
         // Before version 8 there is one group, and no list.
         if groups.isEmpty, !access.allows(.describe, .group(groupId)) {
-            return .refused(.notAllowed(.groupAuthorizationFailed))
+            var response = OffsetFetchResponse.notAllowed(.groupAuthorizationFailed)
+            // Before version 2 only partitions have a code.
+            response.topics = Self.refusals(topics ?? [], .groupAuthorizationFailed)
+            return .refused(response)
         }
         // Whoever names a topic hears that it is refused: without a word he would begin anew.
         let ofOne = refuseTopics(access)
-        let ofGroups = groups.indices.map { (groups[$0].groupId, refuseTopics(of: $0, access)) }
         let refused = access.takeRefused(from: &groups, .describe) { .group($0.groupId) }
+        let ofGroups = Dictionary(
+            groups.indices.map { (groups[$0].groupId, refuseTopics(of: $0, access)) }
+        ) { first, _ in first }
         let answers = refused.map { asked in
             var answer = OffsetFetchResponse.OffsetFetchResponseGroup()
             answer.groupId = asked.groupId
@@ -82,9 +87,8 @@ extension OffsetFetchRequest: GuardedRequest {
                 }
             }
             response.topics += ofOne
-            for (index, (id, topics)) in ofGroups.enumerated()
-            where index < response.groups.count && response.groups[index].groupId == id {
-                response.groups[index].topics += topics
+            for index in response.groups.indices {
+                response.groups[index].topics += ofGroups[response.groups[index].groupId] ?? []
             }
             response.groups += answers
         }
@@ -95,13 +99,20 @@ extension OffsetFetchRequest: GuardedRequest {
     ) -> [OffsetFetchResponse.OffsetFetchResponseTopic] {
         guard var named = topics else { return [] }
         defer { topics = named }
-        return access.takeRefused(from: &named, .describe) { .topic($0.name) }.map { asked in
+        let refused = access.takeRefused(from: &named, .describe) { .topic($0.name) }
+        return Self.refusals(refused, .topicAuthorizationFailed)
+    }
+
+    private static func refusals(_ topics: [OffsetFetchRequestTopic], _ code: ErrorCode)
+        -> [OffsetFetchResponse.OffsetFetchResponseTopic]
+    {
+        topics.map { asked in
             var answer = OffsetFetchResponse.OffsetFetchResponseTopic()
             answer.name = asked.name
             answer.partitions = asked.partitionIndexes.map { index in
                 var part = OffsetFetchResponse.OffsetFetchResponsePartition()
                 (part.partitionIndex, part.committedOffset) = (index, -1)
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                part.errorCode = code.rawValue
                 return part
             }
             return answer

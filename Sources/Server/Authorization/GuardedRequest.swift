@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -21,13 +22,70 @@ enum Verdict<Response: Sendable>: Sendable {
     case closed(String)
 }
 
-/// Who may do what on a broker's listeners. nil stands for everybody and everything.
+/// Who may do what on a node's listeners.
 struct AccessGuard: Sendable {
     let policy: AccessPolicy
-    let image: @Sendable () -> MetadataImage
+    /// nil until the rules are loaded: only `super.users` pass then.
+    let image: @Sendable () -> MetadataImage?
+    let audit: RateLimitedLog
 
-    func access(of principal: Principal, from host: String) -> Access {
-        Access(of: principal, from: host, by: policy, in: image())
+    private func access(of principal: Principal, from host: String, in image: MetadataImage?)
+        -> Access
+    {
+        var policy = policy
+        if image == nil { policy.allowsWithoutRules = false }
+        return Access(
+            of: principal, from: host, by: policy, in: image ?? MetadataImage(clusterID: ""))
+    }
+
+    func isNode(_ principal: Principal, at host: String) -> Bool {
+        access(of: principal, from: host, in: image()).allows(.clusterAction, .cluster)
+    }
+
+    /// Has a request restricted to what its client may do. What the client is refused, the operator hears, too.
+    func judge<Response: ResponseMessage>(
+        _ head: RequestHead, from host: String, at now: MonotonicTime,
+        _ restrict: (Access) -> Verdict<Response>
+    ) -> Verdict<Response> {
+        let image = image()
+        let access = access(of: head.principal, from: host, in: image)
+        let verdict = restrict(access)
+        guard let denial = access.lastDenial else { return verdict }
+        let advice =
+            image == nil ? "; until this node has the cluster's rules, only super.users pass" : ""
+        // Lists leave out what may not be seen, which is no refusal.
+        @Sendable func report(_ response: Response) {
+            guard response.hasDenial(version: head.version) else { return }
+            audit.write(
+                .warn, at: now,
+                "denied: \(head.principal) from \(host) lacks \(denial), for \(head.apiKey)\(advice)"
+            )
+        }
+        switch verdict {
+        case .allowed, .closed: break
+        case .refused(let response): report(response)
+        case .partly(let complete):
+            return .partly { response in
+                complete(&response)
+                report(response)
+            }
+        }
+        return verdict
+    }
+}
+
+extension ResponseMessage {
+    fileprivate func hasDenial(version: Int16) -> Bool {
+        var isFound = false
+        forEachErrorCode(version: version) { code in
+            switch ErrorCode(rawValue: code) {
+            case .topicAuthorizationFailed, .groupAuthorizationFailed, .clusterAuthorizationFailed,
+                .transactionalIdAuthorizationFailed:
+                isFound = true
+            default: break
+            }
+        }
+        return isFound
     }
 }
 
@@ -63,9 +121,13 @@ protocol ClusterRequest: GuardedRequest where Response: RefusableResponse {
 }
 
 extension ClusterRequest {
-    func restrict(to access: Access) -> Verdict<Response> {
-        access.allows(Self.wish, .cluster)
-            ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+    func restrict(to access: Access) -> Verdict<Response> { access.require(Self.wish) }
+}
+
+extension Access {
+    /// The verdict on a request that needs this with the cluster.
+    func require<Response: RefusableResponse>(_ wish: AccessOperation) -> Verdict<Response> {
+        allows(wish, .cluster) ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
     }
 }
 

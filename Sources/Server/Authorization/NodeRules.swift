@@ -14,13 +14,15 @@ extension AssignReplicasToDirsRequest: NodeRequest {}
 extension AlterPartitionRequest: NodeRequest {}
 extension ControllerRegistrationRequest: NodeRequest {}
 extension EnvelopeRequest: NodeRequest {}
-extension FindClusterRequest: OpenRequest {}
+extension FindClusterRequest: NodeRequest {}
 
 extension VoteResponse: RefusableResponse {}
 extension BeginQuorumEpochResponse: RefusableResponse {}
 extension EndQuorumEpochResponse: RefusableResponse {}
 extension UpdateRaftVoterResponse: RefusableResponse {}
 extension EnvelopeResponse: RefusableResponse {}
+extension FindClusterResponse: RefusableResponse {}
+extension DescribeClusterResponse: RefusableResponse {}
 
 extension WriteTxnMarkersRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<WriteTxnMarkersResponse> {
@@ -70,9 +72,6 @@ extension ListConfigResourcesRequest: ClusterRequest {
 extension AlterPartitionReassignmentsRequest: ClusterRequest {
     static var wish: AccessOperation { .alter }
 }
-extension ElectLeadersRequest: ClusterRequest {
-    static var wish: AccessOperation { .alter }
-}
 extension UnregisterBrokerRequest: ClusterRequest {
     static var wish: AccessOperation { .alter }
 }
@@ -93,7 +92,6 @@ extension DescribeAclsResponse: RefusableResponse {}
 extension DescribeUserScramCredentialsResponse: RefusableResponse {}
 extension ListConfigResourcesResponse: RefusableResponse {}
 extension AlterPartitionReassignmentsResponse: RefusableResponse {}
-extension ElectLeadersResponse: RefusableResponse {}
 extension UnregisterBrokerResponse: RefusableResponse {}
 extension UpdateFeaturesResponse: RefusableResponse {}
 
@@ -126,28 +124,31 @@ extension DescribeClusterRequest: GuardedRequest {
     }
 }
 
-// MARK: Rules and passwords
+// MARK: Elections, rules, passwords and quotas
 
-extension CreateAclsRequest: GuardedRequest {
-    func restrict(to access: Access) -> Verdict<CreateAclsResponse> {
-        if access.allows(.alter, .cluster) { return .allowed }
+/// Needs leave for the cluster, and has an error code for each thing that it changes.
+protocol ClusterChange: ControllerRequest {
+    static var wish: AccessOperation { get }
+}
+
+extension ClusterChange {
+    static var wish: AccessOperation { .alter }
+
+    func restrict(to access: Access) -> Verdict<Response> {
+        if access.allows(Self.wish, .cluster) { return .allowed }
         return .refused(
             refused(Refusal(.clusterAuthorizationFailed, "Altering the cluster is not allowed.")))
     }
 }
 
-extension DeleteAclsRequest: GuardedRequest {
-    func restrict(to access: Access) -> Verdict<DeleteAclsResponse> {
-        if access.allows(.alter, .cluster) { return .allowed }
-        return .refused(
-            refused(Refusal(.clusterAuthorizationFailed, "Altering the cluster is not allowed.")))
-    }
+extension ElectLeadersRequest: ClusterChange {}
+extension CreateAclsRequest: ClusterChange {}
+extension DeleteAclsRequest: ClusterChange {}
+extension AlterUserScramCredentialsRequest: ClusterChange {}
+extension AlterClientQuotasRequest: ClusterChange {
+    static var wish: AccessOperation { .alterConfigs }
 }
-
-extension AlterUserScramCredentialsRequest: GuardedRequest {
-    func restrict(to access: Access) -> Verdict<AlterUserScramCredentialsResponse> {
-        if access.allows(.alter, .cluster) { return .allowed }
-        return .refused(
-            refused(Refusal(.clusterAuthorizationFailed, "Altering the cluster is not allowed.")))
-    }
+extension DescribeClientQuotasRequest: ClusterRequest {
+    static var wish: AccessOperation { .describeConfigs }
 }
+extension DescribeClientQuotasResponse: RefusableResponse {}

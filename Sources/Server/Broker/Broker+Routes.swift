@@ -65,24 +65,14 @@ extension Broker {
             Route(UnregisterBrokerHandler(controller: controller)),
             Route(UpdateFeaturesHandler(controller: controller)),
             Route(ListConfigResourcesHandler(view: view)),
-            Route(UnexpectedLoginHandler<SaslHandshakeRequest>()),
-            Route(UnexpectedLoginHandler<SaslAuthenticateRequest>()),
-            Route(DescribeAclsHandler(view: view, isGuarded: rules.access != nil)),
-            Route(
-                AccessRuleHandler<CreateAclsRequest>(
-                    controller: controller, isGuarded: rules.access != nil)),
-            Route(
-                AccessRuleHandler<DeleteAclsRequest>(
-                    controller: controller, isGuarded: rules.access != nil)),
-            Route(DescribeUserScramCredentialsHandler(view: view)),
-            Route(AlterUserScramCredentialsHandler(controller: controller)),
             Route(
                 DescribeTopicPartitionsHandler(
                     view: view, partitionLimit: configuration.maxDescribedPartitions)),
         ]
         let routes =
-            clientRoutes + groupRoutes(coordinators.groups, view)
-            + transactionRoutes(coordinators, view, producerIDs, topicCreation)
+            clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
+            + groupRoutes(coordinators.groups, view)
+            + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
         let versions = Route(
             ApiVersionsHandler(
@@ -97,9 +87,22 @@ extension Broker {
         }
     }
 
+    private static func securityRoutes(
+        _ controller: any ControllerAccess, _ view: CurrentView, isGuarded: Bool
+    ) -> [Route] {
+        [
+            Route(UnexpectedLoginHandler<SaslHandshakeRequest>()),
+            Route(UnexpectedLoginHandler<SaslAuthenticateRequest>()),
+            Route(DescribeUserScramCredentialsHandler(view: view)),
+            Route(AlterUserScramCredentialsHandler(controller: controller)),
+            Route(DescribeClientQuotasHandler(view: view)),
+            Route(AlterClientQuotasHandler(controller: controller)),
+        ] + Route.ofAccessRules(controller, isGuarded: isGuarded) { view.now.image }
+    }
+
     private static func transactionRoutes(
         _ coordinators: Coordinators, _ view: CurrentView, _ producerIDs: ProducerIDs,
-        _ topicCreation: TopicCreation
+        _ topicCreation: TopicCreation, _ background: any BackgroundWork
     ) -> [Route] {
         let transactions = coordinators.transactions
         return [
@@ -112,7 +115,7 @@ extension Broker {
             Route(EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
             Route(WriteTxnMarkersHandler(writer: coordinators.markerWriter)),
             Route(DescribeTransactionsHandler(transactions: transactions)),
-            Route(ListTransactionsHandler(transactions: transactions)),
+            Route(ListTransactionsHandler(transactions: transactions, background: background)),
             Route(
                 TxnOffsetCommitHandler(
                     view: view, groups: coordinators.groups, verifier: coordinators.verifier)),

@@ -51,11 +51,14 @@ package final class Broker: Sendable {
         connectionLimits: ConnectionLimits = ConnectionLimits(), memory: MemoryShares? = nil,
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) -> Broker {
-        let metrics = try MetricsService.open(configuration, world: world, network: network)
-        let (storage, clusterID) = try Storage.open(configuration, world, network)
+        let security = try NodeSecurity(configuration, world, network, memory: memory)
+        let metrics = try MetricsService.open(
+            configuration, world: world, network: network, security: security)
+        let (storage, clusterID) = try Storage.open(configuration, world, network, security)
         do throws(StartError) {
             let member = try MetadataMember(
-                configuration, storage, clusterID: clusterID, network: network, failed: failed)
+                configuration, storage, clusterID: clusterID, network: network, security: security,
+                failed: failed)
             do throws(StartError) {
                 return try Broker(
                     configuration, clusterID, storage, member, metrics, network, connectionLimits,
@@ -77,29 +80,30 @@ package final class Broker: Sendable {
         _ connectionLimits: ConnectionLimits, _ memory: MemoryShares?,
         _ failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
-        let world = storage.world
+        let (world, peers) = (storage.world, member.security.brokers(over: network))
         let bound = try network.bind(
-            to: configuration.listeners, configuration, tls: configuration.tlsContexts(world.files),
+            to: configuration.listeners, configuration, member.security,
             longestRequest: memory?.longestRequest ?? .max)
         let partitions = PartitionSet(
             node: configuration.nodeID, storage: storage, configuration: configuration,
-            world: world, network: network, clusterID: clusterID,
+            world: world, network: peers, clusterID: clusterID,
             context: PartitionContext(
                 node: configuration.nodeID, maxLag: configuration.replicaLagMilliseconds, member,
                 world),
             traffic: metrics?.meters.traffic)
         self.partitions = partitions
         let coordinators = Coordinators(
-            configuration, view: partitions.view, network: network, world: world,
-            groupMemory: MemoryAllowance(limit: memory?.groups ?? .max))
+            configuration, view: partitions.view, network: peers, world: world,
+            memory: memory)
         self.coordinators = coordinators
         let compaction = Compaction(
             storage: storage, loop: network.loops[0], configuration: configuration.cleaner)
+        let throttles = Throttles(connectionLimits, configuration, clock: world.clock)
         let publication = Publication(
             partitions: partitions, coordinators: coordinators, log: world.log
         ) {
             compaction.use($0.cleaner)
-            connectionLimits.use($0)
+            throttles.use($0)
         }
         member.start()
         let registration = Registration(
@@ -110,6 +114,7 @@ package final class Broker: Sendable {
         let isPublished = network.wait { done in
             member.feed.publish { image, changes in
                 publication.publish(image, changes)
+                throttles.use(image.clientQuotas)
             } then: {
                 done()
             }
@@ -119,7 +124,7 @@ package final class Broker: Sendable {
 
         longPolls = LongPolls(partitions.view)
         damage = DamageWatch(
-            configuration, view: partitions.view, network: network, world: world,
+            configuration, view: partitions.view, network: peers, world: world,
             meter: metrics?.meters.damage)
         moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication)
@@ -129,18 +134,20 @@ package final class Broker: Sendable {
             damage: damage, moves: moves, meters: metrics?.meters,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
             rules: AnswerRules(
-                maximumMemory: memory?.answer ?? .max, background: world.background,
-                access: configuration.accessPolicy.map { policy in
-                    AccessGuard(policy: policy) { [view = partitions.view] in view.now.image }
-                },
+                maximumMemory: memory?.answer ?? .max,
+                maximumElements: memory?.elements ?? AnswerRules.elementLimit,
+                background: world.background,
+                access: member.security.accessGuard { [view = partitions.view] in view.now.image },
+                throttles: throttles,
                 peerLog: RateLimitedLog(world.log)))
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage, member: member,
             coordinators: coordinators)
         let makeHandler = Self.handlers(
-            routers, configuration, configuration.clientSecurity(partitions.view, world.random),
+            routers, configuration, member.security, partitions.view,
             metrics, world)
         for listener in bound { listener.accept(makeHandler) }
+        BrokerConsole.open(partitions.view, routers[0], member.security, network, world)
 
         housekeeping = Housekeeping(
             storage: storage, loop: network.loops[0],
@@ -213,7 +220,7 @@ extension Broker {
 
     private static func handlers(
         _ routers: [RequestRouter], _ configuration: BrokerConfiguration,
-        _ security: [String: ClientSecurity], _ metrics: MetricsService?, _ world: World
+        _ security: NodeSecurity, _ view: CurrentView, _ metrics: MetricsService?, _ world: World
     ) -> HandlerFactory {
         let reachability = AdvertisedAddressCheck(configuration.advertisedListeners, log: world.log)
         return { connection in
@@ -221,9 +228,7 @@ extension Broker {
             let loop = metrics?.meters.number(of: connection.loop) ?? 0
             let router = routers[min(loop, routers.count - 1)]
             router.opened(connection)
-            return security[connection.listenerName].map {
-                ClientSession(router, $0, on: connection)
-            } ?? router
+            return security.handler(of: connection, router, users: view)
         }
     }
 

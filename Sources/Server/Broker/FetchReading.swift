@@ -15,6 +15,8 @@ struct FetchReading: Sendable {
     let follower: FetchingFollower?
     /// Where a consumer stands (`client.rack`); empty where it does not say.
     var rack = ""
+    /// Not even one batch is read.
+    var isThrottled = false
 
     /// The same for other partitions.
     func reading(_ targets: [FetchTarget]) -> FetchReading {
@@ -38,7 +40,8 @@ struct FetchReading: Sendable {
                 let nearer = nearerReplica(of: partition, target, in: cluster)
                 var read = try read(
                     target, of: partition, room: nearer == nil ? room : 0,
-                    minOneBatch: nearer == nil && outcome.byteCount == 0, isNews: isNews)
+                    minOneBatch: nearer == nil && !isThrottled && outcome.byteCount == 0,
+                    isNews: isNews)
                 read.preferred = nearer
                 room = max(room - read.slice.count, 0)
                 outcome.add(target, of: partition, read)

@@ -13,9 +13,10 @@ internal import Synchronization
 /// steps but `wake` run on the connection's loop, so only `woken` is shared.
 ///
 /// An append costs a look at its own partition. All that the fetch names are read again only when
-/// there may be enough.
+/// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
+/// to every 20 ms: else a thousand of them would multiply the cost of each append.
 ///
-/// `@unchecked Sendable`: `sources`, `byteCount`, `isDone` and `timer` are touched on the loop alone;
+/// `@unchecked Sendable`: `sources`, `byteCount`, `isDone`, `looks` and `timer` are touched on the loop alone;
 /// `woken` has a lock; the rest never changes.
 final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
     /// A partition that is there.
@@ -38,6 +39,8 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
     private var byteCount: Int
     private var timer: TimerToken?
     private var isDone = false
+    /// How often it was woken though it had records already.
+    private var looks: Int64 = 0
     /// Places among `sources` whose high watermark moved.
     private let woken = Mutex<Set<Int>>([])
 
@@ -78,12 +81,19 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         }
         if !isFirst { return }
         loop.execute { [self] in
-            let places = woken.withLock { places in
-                defer { places = [] }
-                return places
-            }
-            look(at: places.sorted())
+            if byteCount > 0 { looks += 1 }
+            let pause = min(looks / 4, 20)
+            if pause == 0 { return lookAtWoken() }
+            _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in lookAtWoken() }
         }
+    }
+
+    private func lookAtWoken() {
+        let places = woken.withLock { places in
+            defer { places = [] }
+            return places
+        }
+        look(at: places.sorted())
     }
 
     private func look(at places: [Int]) {

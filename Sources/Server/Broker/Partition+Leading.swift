@@ -108,9 +108,8 @@ extension Partition {
         news.tell()
         let result = try outcome.get()
         if let meter, !result.duplicate {
-            meter.appended(
-                messages: result.lastOffset.rawValue - result.firstOffset.rawValue + 1,
-                bytes: batches.count)
+            meter.count(.messagesIn, Int(result.lastOffset.distance(from: result.firstOffset)) + 1)
+            meter.count(.bytesIn, batches.count)
         }
         return result
     }
@@ -136,9 +135,9 @@ extension Partition {
             var news = News()
             if !result.duplicate {
                 let moved = state.role?.appended(
-                    upTo: end, at: context.clock.monotonic(), mayJoin: context.mayJoin)
+                    upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
                 news = settle(&state, moved: moved == true)
-                news.parked += state.followers.all
+                if !state.followers.all.isEmpty { news.parked += state.followers.all }
             }
             result.leaderEpoch = state.leadership.epoch
             result.awaitsReplicas = acks == -1 && end > state.role?.highWatermark ?? .zero

@@ -16,7 +16,7 @@ extension Partition {
     /// Counts what was sent.
     func noteSent(bytes: Int, toFollower: Bool) {
         if !toFollower {
-            meter?.sent(bytes: bytes)
+            meter?.count(.bytesOut, bytes)
         } else if configuration.throttledLeaders.contains(id.partition, on: context.node) {
             context.sending.spend(bytes, at: context.clock.monotonic())
         }

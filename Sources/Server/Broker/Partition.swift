@@ -49,7 +49,7 @@ struct BrokerLife: Equatable, Sendable {
 }
 
 /// What the partitions of a broker share.
-struct PartitionContext: Sendable {
+final class PartitionContext: Sendable {
     let node: BrokerID
     let clock: any Clock
     /// `replica.lag.time.max.ms`
@@ -59,13 +59,29 @@ struct PartitionContext: Sendable {
     /// Asks the controller for another in-sync set. It answers by `proposalAnswered`.
     let propose: @Sendable (LeaderRole.Proposal, Partition) -> Void
     /// Tells the controller where replicas lie, if it does not know.
-    var place: @Sendable (ReplicaPlaces) -> Void = { _ in }
+    let place: @Sendable (ReplicaPlaces) -> Void
     /// Tells the operator of lost records.
-    var warn: @Sendable (String) -> Void = { _ in }
+    let warn: @Sendable (String) -> Void
     /// Of records to followers.
     let sending = ReplicationThrottle()
     /// Of records from leaders.
     let receiving = ReplicationThrottle()
+
+    init(
+        node: BrokerID, clock: any Clock, maxLag: Int64,
+        life: @escaping @Sendable (BrokerID) -> BrokerLife?,
+        propose: @escaping @Sendable (LeaderRole.Proposal, Partition) -> Void,
+        place: @escaping @Sendable (ReplicaPlaces) -> Void = { _ in },
+        warn: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
+        self.node = node
+        self.clock = clock
+        self.maxLag = maxLag
+        self.life = life
+        self.propose = propose
+        self.place = place
+        self.warn = warn
+    }
 
     /// Whether a broker may be in sync, in the life that it says.
     func mayJoin(_ id: BrokerID, _ epoch: BrokerEpoch) -> Bool {
@@ -76,7 +92,7 @@ struct PartitionContext: Sendable {
 
 extension PartitionContext {
     /// That of a broker that runs.
-    init(node: BrokerID, maxLag: Int64, _ member: MetadataMember, _ world: World) {
+    convenience init(node: BrokerID, maxLag: Int64, _ member: MetadataMember, _ world: World) {
         let feed = member.feed
         let proposals = InSyncProposals(
             own: node, ownEpoch: { feed.image.broker(node)?.epoch ?? .none },
@@ -344,8 +360,8 @@ final class Partition: Sendable {
     struct Status {
         let extent: LogExtent
         let highWatermark: Offset
-        /// Fewer replicas are in sync than acks=all asks for.
-        let isUnderMinimum: Bool
+        /// Replicas in sync beyond those that acks=all asks for; negative where some are missing.
+        let spareInSync: Int
     }
 
     /// Reads the status, and begins no leader epoch for it. Blocks where the log was not used since a
@@ -359,7 +375,7 @@ final class Partition: Sendable {
                 ?? (isAlone ? extent.endOffset : log.highWatermark ?? log.restoredHighWatermark)
             return Status(
                 extent: extent, highWatermark: mark ?? .zero,
-                isUnderMinimum: state.leadership.assignment.inSync.count < state.requiredInSync)
+                spareInSync: state.leadership.assignment.inSync.count - state.requiredInSync)
         }
     }
 

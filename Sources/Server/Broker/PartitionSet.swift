@@ -25,7 +25,7 @@ final class PartitionSet: Sendable {
     /// - Parameter traffic: nil where nobody asks what goes through.
     init(
         node: BrokerID, storage: Storage, configuration: BrokerConfiguration, world: World,
-        network: any Network, clusterID: String, context: PartitionContext,
+        network: PeerNetwork, clusterID: String, context: PartitionContext,
         traffic: TrafficTotals? = nil
     ) {
         self.context = context

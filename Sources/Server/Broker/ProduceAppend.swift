@@ -31,13 +31,31 @@ struct ProduceAppend: Sendable {
     /// `budget`: it is then the first of those that are left.
     mutating func run(_ budget: inout ValidationBudget, in world: World) -> Bool {
         let now = world.clock.wall()
+        if request.topicData.count == 1, request.topicData[0].partitionData.count == 1 {
+            // The most frequent request needs no arrays that grow.
+            let topic = request.topicData[0]
+            guard
+                let part = append(
+                    topic.partitionData[0], of: topic, at: (0, 0), now, &budget, world.log)
+            else { return false }
+            response.responses = [.init(to: topic, [part])]
+            return true
+        }
         // The last topic that was begun may not be complete.
         for index in max(response.responses.count - 1, 0)..<request.topicData.count {
             let topic = request.topicData[index]
-            if index == response.responses.count { begin(topic) }
+            if index == response.responses.count {
+                response.responses.append(.init(to: topic, []))
+                response.responses[index].partitionResponses.reserveCapacity(
+                    topic.partitionData.count)
+            }
             let done = response.responses[index].partitionResponses.count
-            for data in topic.partitionData[done...] {
-                guard let answer = append(data, of: topic, now, &budget, world.log) else {
+            for part in done..<topic.partitionData.count {
+                guard
+                    let answer = append(
+                        topic.partitionData[part], of: topic, at: (index, part), now, &budget,
+                        world.log)
+                else {
                     return false
                 }
                 response.responses[index].partitionResponses.append(answer)
@@ -46,28 +64,23 @@ struct ProduceAppend: Sendable {
         return true
     }
 
-    private mutating func begin(_ topic: ProduceRequest.TopicProduceData) {
-        var answer = ProduceResponse.TopicProduceResponse()
-        answer.name = topic.name
-        answer.topicId = topic.topicId
-        answer.partitionResponses.reserveCapacity(topic.partitionData.count)
-        response.responses.append(answer)
-    }
-
     /// Returns what is to be said of a batch; nil where it is too much work.
     private mutating func append(
         _ data: ProduceRequest.PartitionProduceData, of topic: ProduceRequest.TopicProduceData,
-        _ now: Timestamp, _ budget: inout ValidationBudget, _ log: any LogSink
+        at place: (topic: Int, part: Int), _ now: Timestamp, _ budget: inout ValidationBudget,
+        _ log: any LogSink
     ) -> ProduceResponse.PartitionProduceResponse? {
         guard budget.take(ValidationBudget.batchCost) else { return nil }
         var part = ProduceResponse.PartitionProduceResponse()
         part.index = data.index
+        var meter: PartitionMeter?
         do throws(Refusal) {
             let name = version >= 13 ? try cluster.topicName(topic.topicId) : topic.name
             if InternalTopics.contains(name) {
                 throw Refusal(.invalidTopicException, "\(name) is the brokers' own topic")
             }
             let partition = try cluster.partition(name, data.index)
+            meter = partition.meter
             guard let result = try append(data.records, to: partition, now, &budget) else {
                 return nil
             }
@@ -75,17 +88,18 @@ struct ProduceAppend: Sendable {
             part.logAppendTimeMs = result.logAppendTime.rawValue
             part.logStartOffset = result.logStartOffset.rawValue
             if result.isFlushDue || result.awaitsReplicas {
-                let topic = response.responses.count - 1
                 waits.append(
                     .init(
-                        topic: topic, part: response.responses[topic].partitionResponses.count,
+                        topic: place.topic, part: place.part,
                         partition: partition, appended: result, answer: part))
             }
         } catch {
             refused = error
+            meter?.count(.failedProduces)
             part.fill(error)
             log(.debug, "produce to \(topic.name)-\(data.index) refused: \(error.message)")
         }
+        meter?.count(.produces)
         return part
     }
 
@@ -112,6 +126,16 @@ struct ProduceAppend: Sendable {
             batch.header.attributes.isTransactional
         else { return .plain }
         return .within(try proofs.write(batch.header, to: partition.id))
+    }
+}
+
+extension ProduceResponse.TopicProduceResponse {
+    fileprivate init(
+        to topic: ProduceRequest.TopicProduceData,
+        _ parts: [ProduceResponse.PartitionProduceResponse]
+    ) {
+        self.init()
+        (name, topicId, partitionResponses) = (topic.name, topic.topicId, parts)
     }
 }
 

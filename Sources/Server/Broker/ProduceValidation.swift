@@ -106,8 +106,8 @@ struct ProduceValidation {
     private func checkRecords(
         of batch: inout RecordBatch, _ budget: inout ValidationBudget
     ) throws(BatchError) -> Timestamp? {
-        var content = try batch.content(
-            by: &budget.decompressor, limit: topic.maxMessageBytes * Self.expansionLimit)
+        var content = try budget.content(
+            of: batch, limit: topic.maxMessageBytes * Self.expansionLimit)
         let summary = try batch.checkRecords(in: content, rules)
         let codec = storedCodec(of: batch)
         if summary.isNumbered, codec == nil { return summary.maxTimestamp }

@@ -168,6 +168,8 @@ struct Registration: Sendable {
             entry.name = listener.name
             entry.host = listener.host
             entry.port = listener.port
+            entry.securityProtocol =
+                configuration.addresses.securityProtocol(of: listener.name).rawValue
             return entry
         }
         return request

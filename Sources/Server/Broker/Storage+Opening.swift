@@ -12,11 +12,14 @@ extension Storage {
     /// Where other controllers are named and nothing says which cluster the node is of, this waits until
     /// they do, or until all of them found one.
     static func open(
-        _ configuration: BrokerConfiguration, _ world: World, _ network: any Network
+        _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
+        _ security: NodeSecurity
     ) throws(StartError) -> (Storage, clusterID: String) {
-        var opening = StorageOpening(configuration: configuration, world: world, network: network)
+        var opening = StorageOpening(configuration: configuration, world: world)
+        let search = ClusterSearch(
+            configuration: configuration, world: world, network: network, security: security)
         do {
-            return try opening.run()
+            return try opening.run(search)
         } catch {
             for directory in opening.directories { try? directory.close() }
             switch error {
@@ -33,17 +36,15 @@ extension Storage {
 private struct StorageOpening {
     let configuration: BrokerConfiguration
     let world: World
-    let network: any Network
     private(set) var directories: [LogDirectory] = []
     private var unusable: [(path: String, error: LogError)] = []
 
-    init(configuration: BrokerConfiguration, world: World, network: any Network) {
+    init(configuration: BrokerConfiguration, world: World) {
         self.configuration = configuration
         self.world = world
-        self.network = network
     }
 
-    mutating func run() throws -> (Storage, clusterID: String) {
+    mutating func run(_ search: ClusterSearch) throws -> (Storage, clusterID: String) {
         let (paths, node) = (configuration.logDirectories, configuration.nodeID)
         // Whose they are is looked at before anything is touched, and written when no other
         // process can do the same.
@@ -62,7 +63,6 @@ private struct StorageOpening {
         var hasMetadata: Bool { directories.contains { $0.log(MetadataLog.partition) != nil } }
         // The metadata may be in there: a new cluster is no way to find out.
         if !hasMetadata, let first = unusable.first { throw first.error }
-        let search = ClusterSearch(configuration: configuration, world: world, network: network)
         let cluster = try traces.flatMap { try search.cluster(by: $0, directories) }
         let claim = try MetaProperties.claim(
             directories.map(\.path),

@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// How much work may be done for the batches of one request where it is handled.
@@ -20,7 +21,7 @@ struct ValidationBudget: ~Copyable {
     let isOfLoop: Bool
     private var left: Int
     /// For the compressed batches. What these expand to together has a bound of its own.
-    var decompressor: Decompressor
+    private var decompressor: Decompressor
 
     enum Place { case loop, background }
 
@@ -30,6 +31,18 @@ struct ValidationBudget: ~Copyable {
         isOfLoop = place == .loop
         left = isOfLoop ? Self.bytesOnLoop : .max
         decompressor = Decompressor(limit: min(left, contentLimit), pool: pool)
+    }
+
+    /// The content of a batch. A byte of gzip takes four times as long as others.
+    ///
+    /// - Throws: `exceedsLimit` also where it is more than is left.
+    mutating func content(of batch: RecordBatch, limit: Int) throws(BatchError) -> Bytes {
+        guard isOfLoop, batch.header.compression == .gzip else {
+            return try batch.content(by: &decompressor, limit: limit)
+        }
+        let content = try batch.content(by: &decompressor, limit: min(limit, left / 4))
+        left -= 4 * content.count
+        return content
     }
 
     /// Returns false where that is more than is left.

@@ -81,9 +81,10 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
                 retry(Refusal(.requestTimedOut, "controller \(leader.id): \(reason)"))
             }
         }
-        if attempt.origin.isClient {
+        if let client = attempt.origin.client {
             link.call(
-                EnvelopeRequest(around: attempt.request, version: attempt.origin.version),
+                EnvelopeRequest(
+                    around: attempt.request, version: attempt.origin.version, of: client),
                 within: time
             ) { result in
                 received(result.flatMap { $0.content(version: attempt.origin.version) })

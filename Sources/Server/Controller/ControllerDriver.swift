@@ -58,10 +58,12 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
     private var watch: BrokerWatch?
     private var sessionTimer: (deadline: MonotonicTime, token: TimerToken)?
     private let upkeep: ClusterUpkeep
+    private let mutations = MutationThrottle()
     private var early: [Job] = []
     private var undecided = Queue<Undecided>()
     private let waitingCount = Atomic<Int>(0)
     private let decides = Atomic<Bool>(false)
+    private let uncleanCount = Atomic<Int>(0)
 
     private var loop: any EventLoop { quorum.loop }
 
@@ -102,6 +104,9 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
     /// Whether it is active. From any thread.
     var isActive: Bool { decides.load(ordering: .relaxed) }
 
+    /// How often it has elected a leader that was out of sync. From any thread.
+    var uncleanElections: Int { uncleanCount.load(ordering: .relaxed) }
+
     // MARK: Requests
 
     func call<Request: ControllerRequest>(
@@ -109,7 +114,11 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
     ) {
         submit(
-            { request.decide($0, $1, from: origin) }, answer: answer,
+            { [self] machine, context in
+                mutations.apply(
+                    to: request.decide(machine, context, from: origin), on: request, from: origin,
+                    in: machine.image, at: loop.now)
+            }, answer: answer,
             decided: { [self] response in
                 if let broker = request.livingBroker(response) {
                     heard.insert(broker)
@@ -194,6 +203,10 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
             } catch {
                 throw .replay(error)
             }
+        }
+        for case .partitionChange(let change) in decision.records
+        where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
+            uncleanCount.add(1, ordering: .relaxed)
         }
         // Who acts on changes follows the committed records.
         _ = machine?.takeChanges()

@@ -22,16 +22,17 @@ final class ControllerPresence: Sendable {
 
     /// - Parameter endpoints: where other nodes reach this controller.
     init(
-        of node: BrokerID, at endpoints: [QuorumVoter.Endpoint], feed: MetadataFeed,
+        of node: BrokerConfiguration, at endpoints: [QuorumVoter.Endpoint], feed: MetadataFeed,
         channel: ControllerChannel, loop: any EventLoop, random: any RandomSource
     ) {
         var request = ControllerRegistrationRequest()
-        request.controllerId = node.rawValue
+        request.controllerId = node.nodeID.rawValue
         request.incarnationId = .random(random)
         request.listeners = endpoints.map { endpoint in
             var listener = ControllerRegistrationRequest.Listener()
             (listener.name, listener.host) = (endpoint.name, endpoint.host)
             listener.port = endpoint.port
+            listener.securityProtocol = node.addresses.securityProtocol(of: endpoint.name).rawValue
             return listener
         }
         request.features = SupportedFeatures.all.map { range in
@@ -45,6 +46,11 @@ final class ControllerPresence: Sendable {
         self.feed = feed
         self.channel = channel
         self.loop = loop
+    }
+
+    /// Whether the image has this registration, and so everything that was committed before the process began.
+    func isShown(in image: MetadataImage) -> Bool {
+        image.controllers[BrokerID(request.controllerId)]?.incarnationID == request.incarnationId
     }
 
     /// Before the feed runs.

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -6,6 +7,8 @@ internal import ApusWireProtocol
 protocol ControllerRequest: GuardedRequest where Response: Sendable {
     /// Served on the listeners for controllers.
     static var servedVersions: ClosedRange<Int16> { get }
+    /// The first version that knows THROTTLING_QUOTA_EXCEEDED; nil for a request that makes and deletes no partitions.
+    static var firstThrottledVersion: Int16? { get }
     /// Pure: the answer, and the records that make it true.
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
@@ -20,6 +23,7 @@ protocol ControllerRequest: GuardedRequest where Response: Sendable {
 
 extension ControllerRequest {
     static var servedVersions: ClosedRange<Int16> { versions }
+    static var firstThrottledVersion: Int16? { nil }
     func livingBroker(_: Response) -> BrokerID? { nil }
     var limitMilliseconds: Int64 { 60_000 }
 }
@@ -28,8 +32,22 @@ extension ControllerRequest {
 struct RequestOrigin: Sendable {
     /// Of the request.
     let version: Int16
-    /// A client of the cluster; else one of its nodes, on its own behalf.
-    let isClient: Bool
+    /// nil for a node of the cluster that asks on its own behalf.
+    let client: Client?
+
+    struct Client: Sendable {
+        let principal: Principal
+        let address: String
+        let id: String?
+    }
+
+    var isClient: Bool { client != nil }
+}
+
+extension Call {
+    var client: RequestOrigin.Client {
+        .init(principal: head.principal, address: connection.peerAddress, id: head.clientID)
+    }
 }
 
 /// A way to the active controller.
@@ -44,7 +62,8 @@ protocol ControllerAccess: Sendable {
 extension ControllerAccess {
     /// Carries a client's request to the controller and its response back.
     func forward<Request: ControllerRequest>(_ request: Request, _ call: Call<Request.Response>) {
-        self.call(request, from: RequestOrigin(version: call.version, isClient: true)) { result in
+        self.call(request, from: RequestOrigin(version: call.version, client: call.client)) {
+            result in
             switch result {
             case .success(let response): call.answer(response)
             case .failure(let refusal): call.answer(request.refused(refusal))
@@ -58,7 +77,7 @@ extension ControllerAccess {
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
     ) {
         let version = Request.versions.upperBound
-        call(request, from: RequestOrigin(version: version, isClient: false), answer)
+        call(request, from: RequestOrigin(version: version, client: nil), answer)
     }
 }
 

@@ -1,9 +1,16 @@
 internal import ApusCoordination
+internal import Synchronization
 
 /// What the controller asks about settings, answered from their declarations.
-struct DeclaredSettings: ConfigurationSchema {
+final class DeclaredSettings: ConfigurationSchema {
     /// The broker whose own settings are the topics' defaults.
     let broker: BrokerConfiguration
+    /// The settings of a topic without any of its own, and the broker's changed ones that they follow from. Working them
+    /// out takes three times as long as the rest of making a topic.
+    private let defaults = Mutex<(changed: [[String: String]], settings: [EffectiveSetting])>(
+        ([], []))
+
+    init(broker: BrokerConfiguration) { self.broker = broker }
 
     private func declaration(_ name: String, _ type: ConfigResourceType) -> ConfigurationKey? {
         switch type {
@@ -71,7 +78,19 @@ struct DeclaredSettings: ConfigurationSchema {
         overrides: ResourceConfiguration, in image: MetadataImage
     ) -> [EffectiveSetting] {
         let layers = image.layers(of: broker)
-        return TopicConfiguration.entries(overrides: overrides.dictionary, layers: layers).map {
+        let own = overrides.dictionary
+        if !own.isEmpty { return Self.effective(own, layers) }
+        let changed = [layers.forCluster, layers.forBroker]
+        return defaults.withLock { defaults in
+            if defaults.changed != changed { defaults = (changed, Self.effective([:], layers)) }
+            return defaults.settings
+        }
+    }
+
+    private static func effective(_ own: [String: String], _ layers: ConfigurationLayers)
+        -> [EffectiveSetting]
+    {
+        TopicConfiguration.entries(overrides: own, layers: layers).map {
             EffectiveSetting(
                 name: $0.name, value: $0.value,
                 source: EffectiveSetting.Source(rawValue: $0.source.rawValue) ?? .builtIn,

@@ -11,9 +11,11 @@ struct Coordinators: Sendable {
     let markers: MarkerDelivery
 
     init(
-        _ configuration: BrokerConfiguration, view: CurrentView, network: any Network, world: World,
-        groupMemory: MemoryAllowance
+        _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
+        memory: MemoryShares?
     ) {
+        let groupMemory = MemoryAllowance(limit: memory?.groups ?? .max)
+        let idMemory = MemoryAllowance(limit: memory?.transactions ?? .max)
         let (loops, settings) = (network.loops, configuration.groups)
         groups = GroupCoordinator(
             configuration.offsetsTopic, view: view, loops: loops, world: world,
@@ -35,7 +37,7 @@ struct Coordinators: Sendable {
         let limits = configuration.transactions
         transactions = TransactionCoordinator(
             configuration.transactionsTopic, view: view, loops: loops, world: world,
-            make: { TransactionShard(settings: limits, cluster: $0) },
+            make: { TransactionShard(settings: limits, memory: idMemory, cluster: $0) },
             handleOrder: { markers.deliver($0, for: $1) })
         // Answers to markers wait for followers, and those behind them with them.
         verifier = TransactionVerifier(

@@ -43,30 +43,27 @@ struct ProduceHandler: RequestHandler {
         if namesPartitionTwice(request) {
             return call.close("a produce request that names a partition twice")
         }
-        let append = ProduceAppend(request, version: call.version, cluster: view.now)
         let loop = call.connection.loop
-        if loop.isCurrent {
-            begin(append, call)
-        } else {
-            loop.execute { [self] in begin(append, call) }
+        guard loop.isCurrent else {
+            let append = ProduceAppend(request, version: call.version, cluster: view.now)
+            return loop.execute { [self] in begin(append, call) }
         }
+        begin(ProduceAppend(request, version: call.version, cluster: view.now), call)
     }
 
-    private func begin(_ append: ProduceAppend, _ call: Call<ProduceResponse>) {
-        if let question = append.proofs.question {
-            verify(question, append, call)
-        } else if let rest = run(append, call) {
-            runInBackground(rest, call)
-        }
+    private func begin(_ append: consuming ProduceAppend, _ call: Call<ProduceResponse>) {
+        if let question = append.proofs.question { return verify(question, append, call) }
+        run(&append, call)
     }
 
-    /// Appends on the loop, and answers. Returns what is left where that is too much work.
-    private func run(_ append: ProduceAppend, _ call: Call<ProduceResponse>) -> ProduceAppend? {
-        var append = append
+    /// Appends on the loop, and answers. What is too much work goes on in the background.
+    private func run(_ append: inout ProduceAppend, _ call: Call<ProduceResponse>) {
         var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
-        guard append.run(&budget, in: world) else { return append }
-        conclude(append, call)
-        return nil
+        if append.run(&budget, in: world) {
+            conclude(append, call)
+        } else {
+            runInBackground(append, call)
+        }
     }
 
     /// Asks the coordinator about a transaction that has no records yet in some partition. Later requests
@@ -81,7 +78,7 @@ struct ProduceHandler: RequestHandler {
             connection.loop.execute { [self] in
                 var append = append
                 append.proofs = append.proofs.answered(codes, version: call.version)
-                if let rest = run(append, call) { runInBackground(rest, call) }
+                run(&append, call)
                 connection.unmute()
             }
         }
@@ -105,13 +102,13 @@ struct ProduceHandler: RequestHandler {
     private func conclude(_ append: ProduceAppend, _ call: Call<ProduceResponse>) {
         if append.request.acks != 0 {
             if append.waits.isEmpty {
+                if append.refused == nil { return call.answer(append.response) }
                 return call.answer(append.response, knowing: view)
             }
             let parked = ParkedProduce(
                 call, response: append.response, waits: append.waits, view: view)
-            return call.connection.loop.enter {
-                parked.start(timeoutMilliseconds: Int64(append.request.timeoutMs))
-            }
+            let timeout = Int64(append.request.timeoutMs)
+            return call.connection.loop.enter { parked.start(timeoutMilliseconds: timeout) }
         }
         for wait in append.waits { flush(wait) }
         if let refused = append.refused {

@@ -25,6 +25,7 @@ internal import Synchronization
 ///   their log is another one (KIP-101, KIP-595).
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
+/// - A consumer that is over its quota is answered at once, without records.
 /// - Who asks twice for the same records may have found them damaged, so they are looked at.
 struct FetchHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 4...18
@@ -38,6 +39,10 @@ struct FetchHandler: RequestHandler {
     let world: World
     /// `fetch.max.bytes`: no answer carries more, the first batch excepted.
     let maxBytes: Int
+
+    static func isMetered(_ request: FetchRequest, version _: Int16) -> Bool {
+        request.follower == nil
+    }
 
     func handle(_ request: FetchRequest, _ call: Call<FetchResponse>) {
         if let follower = request.follower {
@@ -55,13 +60,14 @@ struct FetchHandler: RequestHandler {
             return call.answer(response)
         }
 
-        let mostBytes = max(min(Int(request.maxBytes), maxBytes), 0)
+        let allowance = call.usage?.fetchAllowance ?? .max
+        let mostBytes = max(min(Int(request.maxBytes), maxBytes, allowance), 0)
         let reading = FetchReading(
             plan: plan, version: call.version, view: view, maxBytes: mostBytes,
             // No answer would ever hold more than `mostBytes`.
             minBytes: min(Int(request.minBytes), mostBytes),
             isolation: Isolation(level: request.isolationLevel), follower: request.follower,
-            rack: request.rackId)
+            rack: request.rackId, isThrottled: allowance == 0)
         var outcome = reading.read(isNews: true)
         if outcome.isEnough || request.maxWaitMs <= 0 {
             return call.answer(
@@ -133,6 +139,8 @@ extension FetchOutcome {
             let target = targets[index]
             let byteCount = byteCount(at: index)
             if let source = sources[index] {
+                source.meter?.count(.fetches)
+                if data.errorCode != 0 { source.meter?.count(.failedFetches) }
                 if byteCount > 0 { source.noteSent(bytes: byteCount, toFollower: isForFollower) }
                 // Records that cannot be read at all are as suspect as those that are asked for again.
                 let isSuspect =

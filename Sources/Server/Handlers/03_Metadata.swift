@@ -18,6 +18,22 @@ struct MetadataHandler: RequestHandler {
     let topicCreation: TopicCreation
     let allowsAutoCreation: Bool
 
+    func isLarge(_ request: MetadataRequest, version: Int16) -> Bool {
+        let image = view.now.image
+        // In version 0 an empty list asks for all.
+        let named = request.topics?.map {
+            image.topic($0.topicId) ?? $0.name.flatMap(image.topic(named:))
+        }
+        var partitions = 0
+        func isTooMany(with topic: TopicImage?) -> Bool {
+            partitions += topic?.partitions.count ?? 0
+            return partitions > Self.elementsOnLoop
+        }
+        if let named, !named.isEmpty || version > 0 { return named.contains(where: isTooMany) }
+        return image.topics.count > Self.elementsOnLoop
+            || image.topicsByName.contains(where: isTooMany)
+    }
+
     func handle(_ request: MetadataRequest, _ call: Call<MetadataResponse>) {
         let image = view.now.image
         let missing = missingTopics(request, image, version: call.version)

@@ -15,6 +15,8 @@ struct ApiVersionsHandler: RequestHandler {
     /// The router's routes and this one.
     let announced: [ApiVersionsResponse.ApiVersion]
 
+    static func isMetered(_: ApiVersionsRequest, version _: Int16) -> Bool { false }
+
     func handle(_ request: ApiVersionsRequest, _ call: Call<ApiVersionsResponse>) {
         var response = ApiVersionsResponse()
         if call.version >= 3,

@@ -15,6 +15,7 @@ struct CreateTopicsHandler: RequestHandler {
 }
 
 extension CreateTopicsRequest: ControllerRequest {
+    static var firstThrottledVersion: Int16? { 6 }
     var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     /// Only a broker may create the topics of coordinators.

@@ -14,6 +14,7 @@ struct DeleteTopicsHandler: RequestHandler {
 }
 
 extension DeleteTopicsRequest: ControllerRequest {
+    static var firstThrottledVersion: Int16? { 5 }
     var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     func decide(

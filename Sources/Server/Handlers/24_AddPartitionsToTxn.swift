@@ -13,7 +13,14 @@ struct AddPartitionsToTxnHandler: RequestHandler {
     let view: CurrentView
     let transactions: TransactionCoordinator
 
+    static func isMetered(_: AddPartitionsToTxnRequest, version: Int16) -> Bool { version < 4 }
+
     func handle(_ request: AddPartitionsToTxnRequest, _ call: Call<AddPartitionsToTxnResponse>) {
+        var request = request
+        request.v3AndBelowTopics.removeRepeats(\.name, \.partitions)
+        for index in request.transactions.indices {
+            request.transactions[index].topics.removeRepeats(\.name, \.partitions)
+        }
         if call.version >= 4 { return answerBroker(request.transactions, call) }
         let image = view.now.image
         let topics = request.v3AndBelowTopics
@@ -28,9 +35,10 @@ struct AddPartitionsToTxnHandler: RequestHandler {
         let writer = TransactionalWriter(
             id: ProducerID(request.v3AndBelowProducerId),
             epoch: ProducerEpoch(request.v3AndBelowProducerEpoch))
-        transactions.submit(request.v3AndBelowTransactionalId, for: call) {
+        let id = request.v3AndBelowTransactionalId
+        transactions.submit(id, for: call) {
             $0.addPartitions(
-                partitions, to: request.v3AndBelowTransactionalId, by: writer, mayWait: true, $1)
+                partitions, to: id, by: writer, mayWait: true, $1)
         } answer: { (result: Result<TransactionResult, Refusal>) in
             let code = ErrorCode(rawValue: result.code(in: call.version, fencedFrom: 2))
             call.answer(AddPartitionsToTxnResponse(topics) { _ in code ?? .unknownServerError })

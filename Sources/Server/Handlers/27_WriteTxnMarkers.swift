@@ -11,7 +11,13 @@ struct WriteTxnMarkersHandler: RequestHandler {
 
     let writer: MarkerWriter
 
+    static func isMetered(_: WriteTxnMarkersRequest, version _: Int16) -> Bool { false }
+
     func handle(_ request: WriteTxnMarkersRequest, _ call: Call<WriteTxnMarkersResponse>) {
+        var request = request
+        for index in request.markers.indices {
+            request.markers[index].topics.removeRepeats(\.name, \.partitionIndexes)
+        }
         writer.write(request) { call.answer($0) }
     }
 }

@@ -6,8 +6,11 @@ internal import ApusWireProtocol
 struct DescribeAclsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...3
 
-    let view: CurrentView
+    let image: @Sendable () -> MetadataImage
     let isGuarded: Bool
+
+    /// It looks at all that the cluster has.
+    func isLarge(_: DescribeAclsRequest, version _: Int16) -> Bool { true }
 
     func handle(_ request: DescribeAclsRequest, _ call: Call<DescribeAclsResponse>) {
         var response = DescribeAclsResponse()
@@ -19,7 +22,7 @@ struct DescribeAclsHandler: RequestHandler {
                 host: request.hostFilter, operation: request.operation,
                 permission: request.permissionType)
             var last: AccessPattern?
-            for (_, rule) in view.now.image.accessRules.all where filter.matches(rule) {
+            for rule in image().accessRules.matching(filter).map(\.rule) {
                 if rule.pattern != last {
                     response.resources.append(.init(rule.pattern))
                     last = rule.pattern

@@ -41,3 +41,19 @@ extension DeleteAclsRequest: ControllerRequest {
 
 extension CreateAclsResponse.AclCreationResult: CodedResult {}
 extension DeleteAclsResponse.DeleteAclsFilterResult: CodedResult {}
+
+extension Route {
+    /// DescribeAcls, CreateAcls and DeleteAcls, which brokers and controllers both serve.
+    static func ofAccessRules(
+        _ controller: any ControllerAccess, isGuarded: Bool,
+        image: @escaping @Sendable () -> MetadataImage
+    ) -> [Route] {
+        [
+            Route(DescribeAclsHandler(image: image, isGuarded: isGuarded)),
+            Route(
+                AccessRuleHandler<CreateAclsRequest>(controller: controller, isGuarded: isGuarded)),
+            Route(
+                AccessRuleHandler<DeleteAclsRequest>(controller: controller, isGuarded: isGuarded)),
+        ]
+    }
+}

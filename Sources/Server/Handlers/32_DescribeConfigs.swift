@@ -9,7 +9,7 @@ internal import ApusWireProtocol
 /// - There are neither loggers nor subscriptions to client metrics: they are described as without
 ///   settings. Other types of resources are refused with INVALID_REQUEST.
 /// - A resource that is named again is passed over. A request for more than a million resources and
-///   settings closes its connection.
+///   settings, or than `memory.max` has room for, closes its connection.
 struct DescribeConfigsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...4
     /// Each resource has dozens of settings.
@@ -32,6 +32,8 @@ struct DescribeConfigsHandler: RequestHandler {
         var response = DescribeConfigsResponse()
         var named = NamedOnce<ResourceKey>()
         var entryCount = 0
+        let entryLimit = min(entryLimit, call.rules.maximumMemory / 128)
+        let settings = image.settings(of: broker)
         for resource in request.resources
         where named.insert(.init(type: resource.resourceType, name: resource.resourceName)) {
             var result = DescribeConfigsResponse.DescribeConfigsResult()
@@ -40,7 +42,7 @@ struct DescribeConfigsHandler: RequestHandler {
             do throws(Refusal) {
                 // None named, as null, stands for all.
                 let wanted = Set(resource.configurationKeys ?? [])
-                result.configs = try entries(of: resource, in: image)
+                result.configs = try entries(of: resource, in: image, settings)
                     .filter { wanted.isEmpty || wanted.contains($0.name) }
                     .map { $0.described(for: request) }
             } catch {
@@ -58,10 +60,10 @@ struct DescribeConfigsHandler: RequestHandler {
     }
 
     private func entries(
-        of resource: DescribeConfigsRequest.DescribeConfigsResource, in image: MetadataImage
+        of resource: DescribeConfigsRequest.DescribeConfigsResource, in image: MetadataImage,
+        _ settings: BrokerConfiguration
     ) throws(Refusal) -> [ConfigurationEntry] {
         let name = resource.resourceName
-        let settings = image.settings(of: broker)
         switch ConfigResourceType(rawValue: resource.resourceType) {
         case .topic:
             if let problem = TopicName.problem(with: name) {

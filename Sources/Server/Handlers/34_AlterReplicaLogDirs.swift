@@ -13,11 +13,13 @@ struct AlterReplicaLogDirsHandler: RequestHandler {
 
     func handle(_ request: AlterReplicaLogDirsRequest, _ call: Call<AlterReplicaLogDirsResponse>) {
         var response = AlterReplicaLogDirsResponse()
+        var named = NamedOnce<TopicPartition>()
         for directory in request.dirs {
             for topic in directory.topics {
                 var result = AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult()
                 result.topicName = topic.name
-                result.partitions = topic.partitions.map { index in
+                result.partitions = topic.partitions.filter { named.insert(topic.name, $0) }.map {
+                    index in
                     let id = TopicPartition(topic: topic.name, partition: PartitionIndex(index))
                     var partition =
                         AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult()

@@ -13,6 +13,7 @@ struct CreatePartitionsHandler: RequestHandler {
 }
 
 extension CreatePartitionsRequest: ControllerRequest {
+    static var firstThrottledVersion: Int16? { 3 }
     var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     func decide(

@@ -21,6 +21,15 @@ extension ElectLeadersRequest: ControllerRequest {
     func refused(_ refusal: Refusal) -> ElectLeadersResponse {
         var response = ElectLeadersResponse()
         response.errorCode = refusal.code.rawValue
+        // In version 0 only partitions have a code.
+        response.replicaElectionResults = (topicPartitions ?? []).map { topic in
+            var result = ElectLeadersResponse.ReplicaElectionResult()
+            result.topic = topic.topic
+            result.partitionResult = refusal.each(of: topic.partitions) { $0.partitionId = $1 }
+            return result
+        }
         return response
     }
 }
+
+extension ElectLeadersResponse.PartitionResult: CodedResult {}

@@ -9,6 +9,9 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
 
     let view: CurrentView
 
+    /// It looks at all that the cluster has.
+    func isLarge(_: DescribeUserScramCredentialsRequest, version _: Int16) -> Bool { true }
+
     func handle(
         _ request: DescribeUserScramCredentialsRequest,
         _ call: Call<DescribeUserScramCredentialsResponse>

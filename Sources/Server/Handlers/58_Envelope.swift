@@ -8,98 +8,109 @@ internal import ApusWireProtocol
 /// The answer inside has the client's own version. Where this node is not the active controller, the
 /// envelope says so and has no answer inside: the broker tries another node.
 ///
-/// Not done: the client's principal is not looked at, as there is no access control in clusters.
+/// The broker needs leave to act as a node. The request inside needs its own, in the name of the client.
 struct EnvelopeHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 
     private typealias Open =
-        @Sendable (inout ByteReader, RequestHeader, Call<EnvelopeResponse>) throws(DecodeError) ->
-        Void
+        @Sendable (inout ByteReader, RequestHeader, RequestOrigin.Client, Call<EnvelopeResponse>)
+        throws(DecodeError) -> Void
+    /// Takes nil where this node turns out not to lead.
+    private typealias Reply<Request: RequestMessage> = @Sendable (Request.Response?) -> Void
 
+    private let controller: ControllerDriver
     private let routes: [APIKey: Open]
 
-    init(controller: any ControllerAccess, quorum: QuorumDriver, clusterID: String) {
+    init(controller: ControllerDriver, quorum: QuorumDriver, clusterID: String) {
         func quorumRoute<Request: QuorumMessage>(_: Request.Type) -> (APIKey, Open) {
-            (
-                Request.apiKey,
-                { (reader, header, call) throws(DecodeError) in
-                    guard Request.servedVersions.contains(header.apiVersion) else {
-                        return call.refuse(.unsupportedVersion)
-                    }
-                    let request = try Request(from: &reader, version: header.apiVersion)
-                    quorum.serve(request, of: clusterID) { outcome in
-                        switch outcome {
-                        case .success(let reply) where reply.answer.error == .notLeaderOrFollower:
-                            call.refuse(.notController)
-                        case .success(let reply):
-                            call.answer(Request.Response(reply, listener: ""), to: header)
-                        case .failure(let error): call.answer(Request.Response(error), to: header)
-                        }
+            Self.route(Request.self, Request.servedVersions) { request, _, reply in
+                quorum.serve(request, of: clusterID) { outcome in
+                    switch outcome {
+                    case .success(let result) where result.answer.error == .notLeaderOrFollower:
+                        reply(nil)
+                    case .success(let result): reply(Request.Response(result, listener: ""))
+                    case .failure(let error): reply(Request.Response(error))
                     }
                 }
-            )
+            }
         }
         func route<Request: ControllerRequest>(_: Request.Type) -> (APIKey, Open) {
-            (
-                Request.apiKey,
-                { (reader, header, call) throws(DecodeError) in
-                    let version = header.apiVersion
-                    guard Request.versions.contains(version) else {
-                        return call.refuse(.unsupportedVersion)
-                    }
-                    let request = try Request(from: &reader, version: version)
-                    controller.call(request, from: RequestOrigin(version: version, isClient: true))
-                    {
-                        result in
-                        switch result {
-                        case .success(let response): call.answer(response, to: header)
-                        case .failure(let refusal) where refusal.code == .notController:
-                            call.refuse(.notController)
-                        case .failure(let refusal):
-                            call.answer(request.refused(refusal), to: header)
-                        }
+            Self.route(Request.self, Request.versions) { request, origin, reply in
+                controller.call(request, from: origin) { result in
+                    switch result {
+                    case .success(let response): reply(response)
+                    case .failure(let refusal):
+                        reply(refusal.code == .notController ? nil : request.refused(refusal))
                     }
                 }
-            )
+            }
         }
+        // Brokers of Kafka ask the leader this way.
+        let description = Self.route(DescribeQuorumRequest.self, DescribeQuorumHandler.versions) {
+            _, _, reply in
+            quorum.loop.execute {
+                guard case .leader = quorum.machine.role else { return reply(nil) }
+                reply(quorum.description)
+            }
+        }
+        self.controller = controller
         routes = Dictionary(uniqueKeysWithValues: [
             route(CreateTopicsRequest.self), route(DeleteTopicsRequest.self),
             route(CreatePartitionsRequest.self), route(AlterConfigsRequest.self),
             route(IncrementalAlterConfigsRequest.self), route(UnregisterBrokerRequest.self),
             route(ElectLeadersRequest.self), route(AlterPartitionReassignmentsRequest.self),
-            route(ListPartitionReassignmentsRequest.self),
+            route(ListPartitionReassignmentsRequest.self), route(UpdateFeaturesRequest.self),
+            route(CreateAclsRequest.self), route(DeleteAclsRequest.self),
+            route(AlterUserScramCredentialsRequest.self), route(AlterClientQuotasRequest.self),
             quorumRoute(AddRaftVoterRequest.self), quorumRoute(RemoveRaftVoterRequest.self),
-            route(UpdateFeaturesRequest.self),
-            (
-                DescribeQuorumRequest.apiKey,
-                { @Sendable (reader, header, call) throws(DecodeError) in
-                    try Self.describe(quorum, &reader, header, call)
-                }
-            ),
+            description,
         ])
     }
 
-    /// Who leads the quorum knows how it is; brokers of Kafka ask this way.
-    private static func describe(
-        _ quorum: QuorumDriver, _ reader: inout ByteReader, _ header: RequestHeader,
-        _ call: Call<EnvelopeResponse>
-    ) throws(DecodeError) {
-        guard DescribeQuorumHandler.versions.contains(header.apiVersion) else {
-            return call.refuse(.unsupportedVersion)
+    /// Reads the request inside, and has `serve` carry out what its client may do.
+    private static func route<Request: GuardedRequest>(
+        _: Request.Type, _ versions: ClosedRange<Int16>,
+        _ serve: @escaping @Sendable (Request, RequestOrigin, @escaping Reply<Request>) -> Void
+    ) -> (APIKey, Open) {
+        let open: Open = { (reader, header, client, call) throws(DecodeError) in
+            let version = header.apiVersion
+            guard versions.contains(version) else { return call.refuse(.unsupportedVersion) }
+            var request = try Request(from: &reader, version: version)
+            let head = RequestHead(
+                apiKey: Request.apiKey, version: version, correlationID: header.correlationId,
+                clientID: client.id, principal: client.principal)
+            let verdict = call.rules.access?.judge(
+                head, from: client.address, at: call.connection.loop.now
+            ) { request.restrict(to: $0) }
+            switch verdict {
+            case .refused(let response): call.answer(response, to: header)
+            case .closed: call.refuse(.clusterAuthorizationFailed)
+            case nil, .allowed, .partly:
+                serve(request, RequestOrigin(version: version, client: client)) { response in
+                    guard var response else { return call.refuse(.notController) }
+                    if case .partly(let complete) = verdict { complete(&response) }
+                    call.answer(response, to: header)
+                }
+            }
         }
-        _ = try DescribeQuorumRequest(from: &reader, version: header.apiVersion)
-        quorum.loop.execute {
-            guard case .leader = quorum.machine.role else { return call.refuse(.notController) }
-            call.answer(quorum.description, to: header)
-        }
+        return (Request.apiKey, open)
     }
 
     func handle(_ request: EnvelopeRequest, _ call: Call<EnvelopeResponse>) {
+        // Only the active controller is sure to have all rules.
+        if call.rules.access != nil, !controller.isActive { return call.refuse(.notController) }
+        guard let principal = request.principal else {
+            return call.refuse(.principalDeserializationFailure)
+        }
         do throws(DecodeError) {
-            var reader = ByteReader(request.requestData)
+            var reader = ByteReader(request.requestData, elements: call.rules.maximumElements)
             let header = try RequestHeader(from: &reader)
-            guard let open = routes[header.apiKey] else { return call.refuse(.invalidRequest) }
-            try open(&reader, header, call)
+            guard let open = routes[header.apiKey],
+                let address = NumericAddress.text(of: request.clientHostAddress.array)
+            else { return call.refuse(.invalidRequest) }
+            try open(
+                &reader, header, .init(principal: principal, address: address, id: header.clientId),
+                call)
         } catch {
             call.refuse(.unsupportedVersion)
         }
@@ -128,20 +139,29 @@ extension Call<EnvelopeResponse> {
 // MARK: As a broker sends it
 
 extension EnvelopeRequest {
-    /// Version 0 of Kafka's form of a principal: a user without a name, not by a token.
-    private static let anonymous = Bytes(
-        [0, 0, 5] + Array("User".utf8) + [10] + Array("ANONYMOUS".utf8) + [0, 0])
+    /// nil where there is none in Kafka's form.
+    fileprivate var principal: Principal? {
+        guard let data = try? DefaultPrincipalData(versionPrefixed: requestPrincipal ?? .empty)
+        else { return nil }
+        return Principal(type: data.type, name: data.name)
+    }
 
-    init<Request: RequestMessage>(around request: Request, version: Int16) {
+    init<Request: RequestMessage>(
+        around request: Request, version: Int16, of client: RequestOrigin.Client
+    ) {
         self.init()
         var writer = ByteWriter()
         RequestHeader(
-            apiKey: Request.apiKey, apiVersion: version, correlationId: 0, clientId: "apus"
+            apiKey: Request.apiKey, apiVersion: version, correlationId: 0, clientId: client.id
         ).encode(into: &writer)
         request.encode(into: &writer, version: version)
         requestData = writer.finish()
-        requestPrincipal = Self.anonymous
-        clientHostAddress = Bytes([127, 0, 0, 1])
+        var data = DefaultPrincipalData()
+        (data.type, data.name) = (client.principal.type, client.principal.name)
+        requestPrincipal = data.versionPrefixed(0)
+        // A link-local address ends in its interface. Simulated machines have names.
+        clientHostAddress = Bytes(
+            NumericAddress.bytes(of: String(client.address.prefix { $0 != "%" })) ?? [0, 0, 0, 0])
     }
 }
 

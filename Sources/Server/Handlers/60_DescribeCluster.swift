@@ -50,6 +50,14 @@ struct DescribeControllersHandler: RequestHandler {
     let quorum: QuorumDriver
     let image: @Sendable () -> MetadataImage
 
+    /// Operators ask, and brokers that look for their cluster.
+    static func restrict(_ request: inout DescribeClusterRequest, to access: Access) -> Verdict<
+        DescribeClusterResponse
+    > {
+        access.allows(.clusterAction, .cluster) || access.allows(.alter, .cluster)
+            ? request.restrict(to: access) : .refused(.notAllowed(.clusterAuthorizationFailed))
+    }
+
     func handle(_ request: DescribeClusterRequest, _ call: Call<DescribeClusterResponse>) {
         var response = DescribeClusterResponse()
         guard request.endpointType == 2 else {

@@ -1,15 +1,18 @@
 internal import ApusCoordination
+internal import ApusNetworking
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// ListTransactions, versions 0 to 2 (KIP-664): the transactional ids that this broker coordinates, by
 /// state and producer id, from 1 by how long their transaction is open, from 2 by a pattern that the whole
 /// id matches.
 ///
-/// A state that is not known is named in the answer and passed over.
+/// A state that is not known is named in the answer and passed over. A pattern that takes too long is refused.
 struct ListTransactionsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 
     let transactions: TransactionCoordinator
+    let background: any BackgroundWork
 
     func handle(_ request: ListTransactionsRequest, _ call: Call<ListTransactionsResponse>) {
         var response = ListTransactionsResponse()
@@ -27,10 +30,11 @@ struct ListTransactionsHandler: RequestHandler {
         if !request.stateFilters.isEmpty, known.isDisjoint(with: request.stateFilters) {
             return call.answer(response)
         }
-        let (filter, start) = (pattern, response)
+        let (filter, start) = (TransactionFilter(request), response)
         transactions.submitToAll(for: call) {
-            $0.list(request, pattern: filter, $1)
-        } answer: { (results: [Result<[ListTransactionsResponse.TransactionState], Refusal>]) in
+            $0.list(filter, $1)
+        } answer: {
+            [pattern] (results: [Result<[ListTransactionsResponse.TransactionState], Refusal>]) in
             var response = start
             for result in results {
                 switch result {
@@ -39,7 +43,25 @@ struct ListTransactionsHandler: RequestHandler {
                 case .failure(let refusal): response.errorCode = refusal.code.rawValue
                 }
             }
+            guard let pattern else { return call.answer(response) }
+            call.connection.loop.enter { [response] in
+                answer(call, with: response, matching: pattern)
+            }
+        }
+    }
+
+    private func answer(
+        _ call: Call<ListTransactionsResponse>, with all: ListTransactionsResponse,
+        matching pattern: TopicPattern
+    ) {
+        let isTaken = call.connection.carryOut(call.slot, with: all, in: background, .requests) {
+            all, _ in
+            var response = all
+            let found = pattern.filter(all.transactionStates, by: \.transactionalId)
+            response.transactionStates = found ?? []
+            if found == nil { response.errorCode = ErrorCode.invalidRegularExpression.rawValue }
             call.answer(response)
         }
+        if !isTaken { call.close("too much background work waits for ListTransactions") }
     }
 }

@@ -19,7 +19,7 @@ struct ControllerHandler<Request: ControllerRequest>: RequestHandler {
     var isForClients = false
 
     func handle(_ request: Request, _ call: Call<Request.Response>) {
-        let origin = RequestOrigin(version: call.version, isClient: isForClients)
+        let origin = RequestOrigin(version: call.version, client: isForClients ? call.client : nil)
         controller.call(request, from: origin) { result in
             switch result {
             case .success(let response): call.answer(response)

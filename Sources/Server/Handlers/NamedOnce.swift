@@ -25,3 +25,18 @@ extension [String] {
         return filter { named.insert($0) }
     }
 }
+
+extension Array {
+    /// Of topics: leaves each partition where it is named first.
+    mutating func removeRepeats(
+        _ name: KeyPath<Element, String>, _ partitions: WritableKeyPath<Element, [Int32]>
+    ) {
+        var named = NamedOnce<TopicPartition>()
+        for index in indices {
+            let topic = self[index][keyPath: name]
+            self[index][keyPath: partitions] = self[index][keyPath: partitions].filter {
+                named.insert(topic, $0)
+            }
+        }
+    }
+}

@@ -16,6 +16,11 @@ struct QuorumHandler<Request: QuorumMessage>: RequestHandler {
     let quorum: QuorumDriver
     let clusterID: String
 
+    /// The metadata log holds credentials: whoever fetches it is a node, whatever the request says.
+    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
+        Request.apiKey == .fetch ? access.require(.clusterAction) : request.restrict(to: access)
+    }
+
     func handle(_ request: Request, _ call: Call<Request.Response>) {
         let listener = call.connection.listenerName
         quorum.serve(request, of: clusterID) { outcome in
@@ -48,7 +53,7 @@ protocol QuorumMessage: GuardedRequest where Response: QuorumResponse {
     func quorumRequest(clusterID: String) throws(QuorumMessageError) -> QuorumRequest
 }
 
-protocol QuorumResponse: ResponseMessage {
+protocol QuorumResponse: RefusableResponse {
     /// - Parameter listener: that on which the request came, for the leader has an address on each.
     init(_ reply: QuorumReply, listener: String)
     /// To a request that is not for this quorum.

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// One topic of a request about a group's offsets, and of its answer.
@@ -28,7 +29,7 @@ extension OffsetDeleteResponse.OffsetDeleteResponseTopic: TopicWithPartitions {}
 extension OffsetDeleteResponse.OffsetDeleteResponsePartition: PartitionResult {}
 
 /// Divides the partitions of a request into those that exist, which go to the coordinator, and those
-/// that are refused without it.
+/// that are refused without it. A partition that is named again counts once, as it was named last.
 struct SortedPartitions<Topic: TopicWithPartitions>: Sendable {
     private let asked: [Topic]
     /// By name; none is without partitions.
@@ -40,8 +41,16 @@ struct SortedPartitions<Topic: TopicWithPartitions>: Sendable {
     ///   - code: for all partitions of a topic that does not exist.
     ///   - find: the topic that the request names; nil where there is none.
     init(_ topics: [Topic], unknown code: ErrorCode, find: (Topic) -> TopicImage?) {
-        asked = topics
-        for topic in topics {
+        var named = NamedOnce<TopicPartition>()
+        asked = topics.reversed().map { topic in
+            guard let name = find(topic)?.name else { return topic }
+            var topic = topic
+            topic.partitions = topic.partitions.reversed().filter {
+                named.insert(name, $0.partitionIndex)
+            }.reversed()
+            return topic
+        }.reversed()
+        for topic in asked {
             let known = find(topic)
             let refusals = topic.partitions.map { partition -> ErrorCode? in
                 guard let known else { return code }

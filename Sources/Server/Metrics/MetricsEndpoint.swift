@@ -19,12 +19,8 @@ final class MetricsEndpoint: Sendable {
     private static let connectionLimit = 8
     private static let idleMilliseconds: Int64 = 60_000
 
-    private struct State: Sendable {
-        var phase = Phase.starting
-        /// The oldest first.
-        var connections: [any Connection] = []
-    }
-    private let state = Mutex(State())
+    private let state = Mutex(Phase.starting)
+    private let connections = NewestConnections(limit: connectionLimit)
     let world: World
     private let peerLog: RateLimitedLog
 
@@ -33,13 +29,16 @@ final class MetricsEndpoint: Sendable {
         peerLog = RateLimitedLog(world.log)
     }
 
-    var phase: Phase { state.withLock { $0.phase } }
+    var phase: Phase { state.withLock { $0 } }
 
     /// Opens the listener; returns where it listens.
-    func listen(on listener: Listener, _ network: any Network) throws(NetworkError) -> Endpoint {
+    func listen(on listener: Listener, _ network: any Network, tls: TLSContext?)
+        throws(NetworkError) -> Endpoint
+    {
         var options = ListenerOptions()
         options.backlog = Self.connectionLimit
         options.connection.framing = .none
+        options.connection.tls = tls
         options.connection.idleMilliseconds = Self.idleMilliseconds
         // The next request is read when the one before has its answer.
         options.connection.outstandingReplies = 1
@@ -47,7 +46,7 @@ final class MetricsEndpoint: Sendable {
             on: Endpoint(host: listener.host, port: listener.port), name: listener.name,
             options: options
         ) { [self] connection in
-            if let oldest = admit(connection) {
+            if let oldest = connections.add(connection) {
                 peerLog.write(
                     .warn, at: connection.loop.now,
                     "closing the connection of \(oldest.peer) to metrics: \(Self.connectionLimit) newer "
@@ -56,27 +55,16 @@ final class MetricsEndpoint: Sendable {
             }
             return MetricsConnection(connection, endpoint: self)
         }
-        world.log(.info, "metrics at http://\(open.endpoint)/metrics")
+        world.log(.info, "metrics at \(tls == nil ? "http" : "https")://\(open.endpoint)/metrics")
         return open.endpoint
     }
 
     /// The node answers requests from here on.
-    func serve(_ source: any MetricsSource) { state.withLock { $0.phase = .serving(source) } }
+    func serve(_ source: any MetricsSource) { state.withLock { $0 = .serving(source) } }
 
-    func stop() { state.withLock { $0.phase = .stopping } }
+    func stop() { state.withLock { $0 = .stopping } }
 
-    /// Notes a new connection; returns the one that has to make room for it.
-    private func admit(_ connection: any Connection) -> (any Connection)? {
-        state.withLock { state in
-            state.connections.append(connection)
-            let isFull = state.connections.count > Self.connectionLimit
-            return isFull ? state.connections.removeFirst() : nil
-        }
-    }
-
-    func release(_ connection: any Connection) {
-        state.withLock { $0.connections.removeAll { $0 === connection } }
-    }
+    func release(_ connection: any Connection) { connections.remove(connection) }
 
     func refuse(_ peer: String, _ refusal: HTTPRefusal, at now: MonotonicTime) {
         peerLog.write(

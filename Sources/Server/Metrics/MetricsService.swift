@@ -11,12 +11,16 @@ struct MetricsService: Sendable {
     /// Opens the listener, which says that the broker is starting until `serve`; nil where none is
     /// wanted.
     static func open(
-        _ configuration: BrokerConfiguration, world: World, network: any Network
+        _ configuration: BrokerConfiguration, world: World, network: any Network,
+        security: NodeSecurity
     ) throws(StartError) -> MetricsService? {
         guard let wanted = configuration.metricsListener else { return nil }
         let endpoint = MetricsEndpoint(world: world)
         do throws(NetworkError) {
-            let port = try endpoint.listen(on: wanted, network).port
+            let port = try endpoint.listen(
+                on: wanted, network,
+                tls: security.certificates.context(of: wanted.name, isServer: true)
+            ).port
             return MetricsService(
                 meters: BrokerMeters(
                     listeners: configuration.listeners.map(\.name), network: network,

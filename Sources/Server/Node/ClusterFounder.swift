@@ -24,7 +24,7 @@ final class ClusterFounder: @unchecked Sendable {
     private let decided = Mutex<FoundingMachine.Decision?>(nil)
 
     init(
-        _ own: FoundingCandidate, _ quorum: QuorumConfiguration, network: any Network, world: World
+        _ own: FoundingCandidate, _ quorum: QuorumConfiguration, network: PeerNetwork, world: World
     ) {
         self.world = world
         loop = network.loops[0]

@@ -15,6 +15,7 @@ struct ClusterSearch {
     let configuration: BrokerConfiguration
     let world: World
     let network: any Network
+    let security: NodeSecurity
 
     private var home: String { configuration.metadataLogDirectory }
     private var isController: Bool { configuration.roles.contains(.controller) }
@@ -141,22 +142,20 @@ extension ClusterSearch {
     private func decision(of replica: QuorumReplica) throws -> FoundingMachine.Decision {
         let own = try network.companion("founding")
         defer { own.shutdown(drainMilliseconds: 0) }
-        let bound = try own.bind(to: configuration.controllerListeners, configuration)
+        let bound = try own.bind(to: configuration.controllerListeners, configuration, security)
         let candidate = FoundingCandidate(
             voter: QuorumVoter(
                 id: replica.id, directoryID: replica.directoryID,
                 endpoints: configuration.controllerEndpoints(at: bound.map(\.endpoint.port)),
                 kraftVersions: 0...1),
             process: .random(world.random), controllers: configuration.quorum.controllerNames)
-        let founder = ClusterFounder(candidate, configuration.quorum, network: own, world: world)
+        let founder = ClusterFounder(
+            candidate, configuration.quorum, network: security.controllers(over: own), world: world)
         let handler = Route(FindClusterHandler { founder.answer($0, $1) })
-        let announced = RequestRouter.announced([handler], and: ApiVersionsHandler.self)
         let nothing = MetadataImage(clusterID: "")
-        let versions = Route(ApiVersionsHandler(image: { nothing }, announced: announced))
-        let router = RequestRouter(
-            [handler, versions], announced: announced, log: world.log,
-            rules: AnswerRules(peerLog: RateLimitedLog(world.log)))
-        for listener in bound { listener.accept { _ in router } }
+        let router = ControllerRoutes.router(
+            [handler], image: { nothing }, access: security.accessGuard { nil }, log: world.log)
+        for listener in bound { listener.accept { [security] in security.handler(of: $0, router) } }
         guard own.wait(for: { founder.start($0) }), let decision = founder.decision else {
             throw StartError.cutShort
         }
@@ -175,7 +174,8 @@ extension ClusterSearch {
         let own = try network.companion("search")
         defer { own.shutdown(drainMilliseconds: 0) }
         let links = configuration.quorum.namedControllers(than: configuration.nodeID).map {
-            PeerLink(to: $0.endpoint, network: own, clientID: "apus-broker")
+            PeerLink(
+                to: $0.endpoint, network: security.controllers(over: own), clientID: "apus-broker")
         }
         let found = Mutex<String?>(nil)
         let loop = own.loops[0]

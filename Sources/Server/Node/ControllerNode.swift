@@ -33,12 +33,15 @@ package final class ControllerNode: RunningNode {
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         self.network = network
-        metrics = try MetricsService.open(configuration, world: world, network: network)
-        (storage, clusterID) = try Storage.open(configuration, world, network)
+        let security = try NodeSecurity(configuration, world, network)
+        metrics = try MetricsService.open(
+            configuration, world: world, network: network, security: security)
+        (storage, clusterID) = try Storage.open(configuration, world, network, security)
         nodeID = configuration.nodeID
         do throws(StartError) {
             member = try MetadataMember(
-                configuration, storage, clusterID: clusterID, network: network, failed: failed)
+                configuration, storage, clusterID: clusterID, network: network, security: security,
+                failed: failed)
         } catch {
             _ = storage.close()
             throw error

@@ -7,8 +7,9 @@ internal import ApusWireProtocol
 enum ControllerRoutes {
     static func router(
         quorum: QuorumDriver, feed: MetadataFeed, controller: ControllerDriver, clusterID: String,
-        founders: VoterSet, log: any LogSink
+        access: AccessGuard?, log: any LogSink
     ) -> RequestRouter {
+        let founders = quorum.log.founders
         func quorumRoute<Request: QuorumMessage>(_: Request.Type) -> Route {
             Route(QuorumHandler<Request>(quorum: quorum, clusterID: clusterID))
         }
@@ -42,12 +43,28 @@ enum ControllerRoutes {
             adminRoute(UnregisterBrokerRequest.self), adminRoute(ElectLeadersRequest.self),
             adminRoute(AlterPartitionReassignmentsRequest.self),
             adminRoute(ListPartitionReassignmentsRequest.self),
+            adminRoute(AlterUserScramCredentialsRequest.self),
+            adminRoute(AlterClientQuotasRequest.self),
             Route(EnvelopeHandler(controller: controller, quorum: quorum, clusterID: clusterID)),
         ]
+        let rules = Route.ofAccessRules(controller, isGuarded: access != nil) { feed.image }
+        return router(routes + rules, image: { feed.image }, access: access, log: log)
+    }
+
+    /// Serves the routes, and what comes before any request: versions and logins.
+    static func router(
+        _ routes: [Route], image: @escaping @Sendable () -> MetadataImage, access: AccessGuard?,
+        log: any LogSink
+    ) -> RequestRouter {
+        let routes =
+            routes + [
+                Route(UnexpectedLoginHandler<SaslHandshakeRequest>()),
+                Route(UnexpectedLoginHandler<SaslAuthenticateRequest>()),
+            ]
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
-        let versions = Route(ApiVersionsHandler(image: { feed.image }, announced: announced))
+        let versions = Route(ApiVersionsHandler(image: image, announced: announced))
         return RequestRouter(
             routes + [versions], announced: announced, log: log,
-            rules: AnswerRules(peerLog: RateLimitedLog(log)))
+            rules: AnswerRules(access: access, peerLog: RateLimitedLog(log)))
     }
 }

@@ -7,12 +7,14 @@ internal import ApusWireProtocol
 ///
 /// `--format` writes them into `bootstrap.checkpoint`, which has the form of a metadata snapshot; the first
 /// controller that leads reads them from there.
-struct InitialFeatures: Sendable, Equatable {
+struct InitialFeatures: Sendable {
     static let fileName = "bootstrap.checkpoint"
 
     private(set) var metadataVersion = MetadataVersion.initial
     /// Beside that. Whatever is not named is off.
     private(set) var others = SupportedFeatures.initialLevels
+    /// The first users. Kafka's `--add-scram` leaves them in the file, too.
+    var credentials: [UserScramCredentialRecord] = []
 
     /// What a node of ours can work with at the release's last `metadata.version`. Returns what is wrong
     /// with the release's name.
@@ -62,6 +64,7 @@ extension InitialFeatures {
         let snapshot = try SnapshotFiles(directory: directory, files: files)
             .load(.founding, from: path, clusterID: "")
         others = []
+        credentials = snapshot.image.scramCredentials
         for name in snapshot.image.features.keys {
             if let problem = set(name, to: snapshot.image.features[name] ?? 0) {
                 throw SnapshotError("\(path): \(problem)")

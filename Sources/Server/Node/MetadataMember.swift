@@ -17,6 +17,7 @@ final class MetadataMember: Sendable {
     let channel: ControllerChannel
     let quorum: QuorumDriver
     let peers: QuorumPeers
+    let security: NodeSecurity
     /// Those for controllers and brokers of the quorum, with the ports that were taken.
     let listeners: [Listener]
     private let network: any Network
@@ -31,7 +32,7 @@ final class MetadataMember: Sendable {
     ///   - failed: called, from any thread, when the metadata log is lost to this node.
     init(
         _ configuration: BrokerConfiguration, _ storage: Storage, clusterID: String,
-        network: any Network, failed: @escaping @Sendable (String) -> Void
+        network: any Network, security: NodeSecurity, failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         let (world, own) = (storage.world, configuration.quorum)
         let home = try storage.metadataDirectory(configuration.metadataLogDirectory)
@@ -41,11 +42,12 @@ final class MetadataMember: Sendable {
         do throws(NetworkError) { companion = try network.companion("quorum") } catch {
             throw StartError(error)
         }
-        self.network = companion
+        (self.network, self.security) = (companion, security)
         var isReady = false
         defer { if !isReady { companion.shutdown(drainMilliseconds: 0) } }
 
-        let bound = try companion.bind(to: configuration.controllerListeners, configuration)
+        let bound = try companion.bind(
+            to: configuration.controllerListeners, configuration, security)
         listeners = zip(configuration.controllerListeners, bound).map { listener, bound in
             Listener(name: listener.name, host: listener.host, port: bound.endpoint.port)
         }
@@ -53,14 +55,16 @@ final class MetadataMember: Sendable {
         let replica = QuorumReplica(id: configuration.nodeID, directoryID: directoryID)
         let voters = own.voters(orAlone: replica)
         peers = QuorumPeers(
-            network: companion, clusterID: clusterID, listener: own.listenerName,
+            network: security.controllers(over: companion), clusterID: clusterID,
+            listener: own.listenerName,
             bootstrap: own.otherControllers(than: configuration.nodeID), world: world)
         let features: InitialFeatures
         do throws(MetadataLogError) {
             let log = try MetadataLog.open(
                 in: home, clusterID: clusterID, replica: replica, own.segments, world: world)
             let found = try log.survey(configured: voters, replica: replica)
-            features = try found.isNew ? Self.initialFeatures(in: home, world.files) : .init()
+            features =
+                try found.isNew ? Self.initialFeatures(in: home, configuration, world) : .init()
             let known = found.log.voters
             if configuration.roles.contains(.controller), known.current.count == 0,
                 known.kraftVersion == 0, found.log.end > .zero
@@ -92,28 +96,44 @@ final class MetadataMember: Sendable {
             listeners.isEmpty
             ? nil
             : ControllerPresence(
-                of: configuration.nodeID,
-                at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
+                of: configuration, at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
                 feed: feed, channel: channel, loop: companion.loops[0], random: world.random)
         presence?.start()
-        let router = ControllerRoutes.router(
-            quorum: quorum, feed: feed, controller: controller, clusterID: clusterID,
-            founders: quorum.log.founders, log: world.log)
-        for listener in bound { listener.accept { _ in router } }
+        serve(bound, world.log)
         isReady = true
     }
 
+    private func serve(_ listeners: [any ApusNetworking.Listener], _ log: any LogSink) {
+        guard let presence else { return }
+        // A controller that is still catching up may lack a denial.
+        let access = security.accessGuard { [feed, controller] in
+            let image = feed.image
+            return controller.isActive || presence.isShown(in: image) ? image : nil
+        }
+        let router = ControllerRoutes.router(
+            quorum: quorum, feed: feed, controller: controller, clusterID: quorum.log.clusterID,
+            access: access, log: log)
+        for listener in listeners {
+            listener.accept { [security] in security.handler(of: $0, router) }
+        }
+    }
+
     private static func initialFeatures(
-        in directory: LogDirectory, _ files: any FileSystem
+        in directory: LogDirectory, _ configuration: BrokerConfiguration, _ world: World
     ) throws(MetadataLogError) -> InitialFeatures {
         do throws(SnapshotError) {
-            return try InitialFeatures(in: directory.path, files) ?? InitialFeatures()
+            var features = try InitialFeatures(in: directory.path, world.files) ?? InitialFeatures()
+            features.credentials += configuration.initialCredentials(world.random)
+            return features
         } catch {
             throw .bootstrap(error)
         }
     }
 
-    func start() { quorum.start() }
+    func start() {
+        quorum.start()
+        security.watch(feed, on: quorum.loop)
+    }
 
     /// Hands leadership on, if this node has it, and ends when nothing is under way. Blocks.
     func stop() {
@@ -138,7 +158,9 @@ extension ControllerSettings {
                     .replicationFactor,
             ],
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
+            initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all)
+        isAlone = !configuration.mayHaveCompany
     }
 }
 
@@ -151,12 +173,10 @@ extension QuorumVoter.Endpoint {
 extension Network {
     /// Takes the addresses of listeners, in their order, with the node's settings.
     ///
-    /// - Parameters:
-    ///   - tls: by the names of the listeners that speak it.
-    ///   - longestRequest: what memory has room for.
+    /// - Parameter longestRequest: what memory has room for.
     func bind(
         to listeners: [Listener], _ configuration: BrokerConfiguration,
-        tls: [String: TLSContext] = [:],
+        _ security: NodeSecurity,
         longestRequest: Int = .max
     ) throws(StartError) -> [any ApusNetworking.Listener] {
         var options = ListenerOptions()
@@ -170,7 +190,8 @@ extension Network {
             // Clients must not shut out the other brokers, where these have a listener of their own.
             options.isUnlimited =
                 listeners.count > 1 && listener.name == configuration.interBrokerListenerName
-            options.connection.tls = tls[listener.name]
+            options.connection.tls = security.certificates.context(
+                of: listener.name, isServer: true)
             do throws(NetworkError) {
                 bound.append(
                     try bind(

@@ -9,13 +9,13 @@ final class PeerDirectory: @unchecked Sendable {
     let loop: any EventLoop
     private let view: CurrentView
     private let listener: String
-    private let network: any Network
+    private let network: PeerNetwork
     private let clientID: String
     private var links: [BrokerID: PeerLink] = [:]
 
     /// - Parameter listener: by whose name brokers know each other's addresses.
     init(
-        view: CurrentView, listener: String, network: any Network, loop: any EventLoop,
+        view: CurrentView, listener: String, network: PeerNetwork, loop: any EventLoop,
         clientID: String
     ) {
         self.view = view

@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSecurity
 internal import ApusWireProtocol
 
 /// Why a request to another node has no answer.
@@ -21,9 +22,11 @@ enum PeerFailure: Error, Sendable, CustomStringConvertible {
 /// Requests to another node, and their answers.
 ///
 /// There is one connection. It is opened when there is something to send, and again when it has ended.
-/// Its first request asks which APIs the node has.
+/// Its first request asks which APIs the node has. Then it logs in, where the listener asks for that.
+/// It logs in again before a request that comes near the login's end (KIP-368).
 ///
-/// States: *closed*; *connecting*; *asking* for versions; *open*. Requests wait in the first three.
+/// States: *closed*; *connecting*; *asking* for versions; *logging in*; *open*. Requests wait
+/// until it is open.
 /// Inputs: a request, an answer, a request's time is up, the connection ends. Effects: each request is
 /// answered or failed once. A request without an answer in its time ends the connection: answers
 /// come in order, so later ones would wait, too.
@@ -42,20 +45,27 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         case closed
         case connecting
         case asking(any Connection)
-        case open(any Connection, [APIKey: ClosedRange<Int16>])
+        case loggingIn(any Connection)
+        case open(any Connection)
     }
 
     /// Requests that may wait for an answer; one more fails at once.
     private static let limit = 10_000
     private static let connectMilliseconds: Int64 = 2000
+    /// A step of a login may wait for the answers to earlier requests, which have limits of their own.
+    private static let loginMilliseconds: Int64 = 60_000
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
 
     let endpoint: Endpoint
-    private let network: any Network
+    private let network: PeerNetwork
     private let loop: any EventLoop
     private let clientID: String
     private var state = State.closed
+    /// The versions that the node knows.
+    private var known: [APIKey: ClosedRange<Int16>] = [:]
+    /// From then on a request needs a login before it; nil for never.
+    private var loginDue: MonotonicTime?
     /// Not sent yet, the oldest first.
     private var waiting: [UInt64: Pending] = [:]
     /// Sent, by correlation id.
@@ -67,7 +77,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
 
     /// - Parameter loop: of the network; nil for its first.
     init(
-        to endpoint: Endpoint, network: any Network, loop: (any EventLoop)? = nil, clientID: String
+        to endpoint: Endpoint, network: PeerNetwork, loop: (any EventLoop)? = nil, clientID: String
     ) {
         self.endpoint = endpoint
         self.network = network
@@ -89,22 +99,31 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         if waiting.count + sent.count >= Self.limit {
             return answer(.failure(.disconnected("too many requests wait for \(endpoint)")))
         }
+        let pending = pending(request, within: milliseconds, in: versions, answer)
+        waiting[lastNumber] = pending
+        switch state {
+        case .closed: connect()
+        case .connecting, .asking, .loggingIn: break
+        case .open(let connection): proceed(on: connection)
+        }
+    }
+
+    /// Gives a request the next number, and starts its timer.
+    private func pending<Request: RequestMessage>(
+        _ request: Request, within milliseconds: Int64, in versions: ClosedRange<Int16>?,
+        _ answer: @escaping (Result<Request.Response, PeerFailure>) -> Void
+    ) -> Pending {
         lastNumber += 1
         let number = lastNumber
         let timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
             timeOut(number, "\(Request.apiKey) was not answered within \(milliseconds) ms")
         }
-        waiting[number] = Pending(
+        return Pending(
             apiKey: Request.apiKey, versions: versions ?? Request.versions, timer: timer,
             frame: { [clientID] version, correlation in
                 request.frame(version: version, correlationID: correlation, clientID: clientID)
             },
             complete: { result in answer(result.flatMap(Self.decode)) })
-        switch state {
-        case .closed: connect()
-        case .connecting, .asking: break
-        case .open: sendWaiting()
-        }
     }
 
     private static func decode<Response: ResponseMessage>(
@@ -132,7 +151,8 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         var options = ConnectionOptions()
         // That bounds what a server owes; what this node wants to say has a bound of its own.
         options.unsentBytes = .max
-        network.connect(
+        options.tls = network.tls
+        network.sockets.connect(
             to: endpoint, on: loop, options: options,
             timeoutMilliseconds: Self.connectMilliseconds,
             makeHandler: { [self] connection in
@@ -156,32 +176,36 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         connection.send(frame ?? [])
     }
 
-    private func sendWaiting() {
-        guard case .open(let connection, let known) = state else { return }
+    /// Sends what waits, after a login if one is due.
+    private func proceed(on connection: any Connection) {
+        if let credentials = network.credentials, let loginDue, loop.now >= loginDue {
+            return logIn(with: credentials, on: connection)
+        }
+        state = .open(connection)
         let requests = waiting.sorted { $0.key < $1.key }.map(\.value)
         waiting = [:]
-        for request in requests {
-            let (ours, theirs) = (request.versions, known[request.apiKey])
-            guard let theirs, ours.overlaps(theirs) else {
-                loop.cancel(request.timer)
-                let found = theirs.map { "\($0)" } ?? "none"
-                request.complete(
-                    .failure(
-                        .unsupported(
-                            "\(request.apiKey) in one of the versions \(ours) is needed, "
-                                + "\(endpoint) has \(found)")))
-                continue
-            }
-            let version = min(ours.upperBound, theirs.upperBound)
-            lastCorrelation &+= 1
-            guard let frame = request.frame(version, lastCorrelation) else {
-                loop.cancel(request.timer)
-                request.complete(.failure(.unsupported("a request is longer than 2 GiB")))
-                continue
-            }
-            sent[lastCorrelation] = (version, request)
-            connection.send(frame)
+        for request in requests { send(request, on: connection) }
+    }
+
+    private func send(_ request: Pending, on connection: any Connection) {
+        func fail(_ reason: String) {
+            loop.cancel(request.timer)
+            request.complete(.failure(.unsupported(reason)))
         }
+        let (ours, theirs) = (request.versions, known[request.apiKey])
+        guard let theirs, ours.overlaps(theirs) else {
+            let found = theirs.map { "\($0)" } ?? "none"
+            return fail(
+                "\(request.apiKey) in one of the versions \(ours) is needed, \(endpoint) has \(found)"
+            )
+        }
+        let version = min(ours.upperBound, theirs.upperBound)
+        lastCorrelation &+= 1
+        guard let frame = request.frame(version, lastCorrelation) else {
+            return fail("a request is longer than 2 GiB")
+        }
+        sent[lastCorrelation] = (version, request)
+        connection.send(frame)
     }
 
     func received(frame: Bytes, on connection: any Connection) {
@@ -208,13 +232,13 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
             guard response.errorCode == 0 else {
                 return end(.disconnected("it refuses ApiVersions with \(response.errorCode)"))
             }
-            var known: [APIKey: ClosedRange<Int16>] = [:]
+            known = [:]
             for api in response.apiKeys where api.minVersion <= api.maxVersion {
                 known[APIKey(rawValue: api.apiKey)] = api.minVersion...api.maxVersion
             }
-            state = .open(connection, known)
             isRefused = false
-            sendWaiting()
+            loginDue = loop.now
+            proceed(on: connection)
         } catch {
             end(.disconnected("its answer to ApiVersions is malformed: \(error)"))
         }
@@ -222,7 +246,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
 
     func closed(_ connection: any Connection, reason: String) {
         switch state {
-        case .asking(let own), .open(let own, _):
+        case .asking(let own), .loggingIn(let own), .open(let own):
             // An earlier connection may end late.
             if own === connection { end(.disconnected(reason)) }
         case .closed, .connecting: break
@@ -232,6 +256,8 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     private func timeOut(_ number: UInt64, _ reason: String) {
         // A connection on which not even the versions are told may be dead, and nobody else would notice.
         if case .asking = state { return end(.disconnected(reason)) }
+        // So may one on which nothing but the login is awaited.
+        if case .loggingIn = state, sent.count == 1 { return end(.disconnected(reason)) }
         if let request = waiting.removeValue(forKey: number) {
             return request.complete(.failure(.disconnected(reason)))
         }
@@ -241,7 +267,8 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     /// Fails what waits, in its order.
     private func end(_ failure: PeerFailure) {
         switch state {
-        case .asking(let connection), .open(let connection, _): connection.close("\(failure)")
+        case .asking(let connection), .loggingIn(let connection), .open(let connection):
+            connection.close("\(failure)")
         case .closed, .connecting: break
         }
         state = .closed
@@ -254,6 +281,62 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
             loop.cancel(request.timer)
             request.complete(.failure(failure))
         }
+    }
+}
+
+// MARK: Logging in
+
+extension PeerLink {
+    private func logIn(with credentials: ClientCredentials, on connection: any Connection) {
+        state = .loggingIn(connection)
+        var request = SaslHandshakeRequest()
+        request.mechanism = credentials.mechanism
+        exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
+            guard response.errorCode == 0 else {
+                throw LoginRefused(
+                    "it does not take \(credentials.mechanism), but \(response.mechanisms)")
+            }
+            let login = try ClientLogin(credentials, random: network.random)
+            authenticate(login, login.first, on: connection)
+        }
+    }
+
+    private func authenticate(_ login: ClientLogin, _ message: Bytes, on connection: any Connection)
+    {
+        var request = SaslAuthenticateRequest()
+        request.authBytes = message
+        exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
+            guard response.errorCode == 0 else {
+                throw LoginRefused("it refuses what sasl.jaas.config says here; its log says why")
+            }
+            var login = login
+            switch try login.take(response.authBytes) {
+            case .send(let next): authenticate(login, next, on: connection)
+            case .done:
+                let lifetime = response.sessionLifetimeMs
+                loginDue =
+                    lifetime > 0 ? loop.now.adding(milliseconds: lifetime - lifetime / 4) : nil
+                proceed(on: connection)
+            }
+        }
+    }
+
+    /// One step of a login. If it fails, the connection ends.
+    private func exchange<Request: RequestMessage>(
+        _ request: Request, on connection: any Connection,
+        _ next: @escaping (Request.Response) throws(LoginRefused) -> Void
+    ) {
+        let step = pending(
+            request, within: Self.loginMilliseconds, in: 1...Request.versions.upperBound
+        ) { [self] result in
+            guard case .loggingIn(let own) = state, own === connection else { return }
+            do { try next(try result.get()) } catch {
+                let reason = "cannot log in at \(endpoint): \(error)"
+                network.log.write(.error, at: loop.now, reason)
+                end(.disconnected(reason))
+            }
+        }
+        send(step, on: connection)
     }
 }
 

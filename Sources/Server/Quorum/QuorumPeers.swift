@@ -13,7 +13,7 @@ final class QuorumPeers: @unchecked Sendable {
     /// Nodes that are connected to at once. Only who is asked again and again stays.
     private static let linkLimit = 64
 
-    private let network: any Network
+    private let network: PeerNetwork
     private let clusterID: String
     /// The listener of other controllers that this node connects to.
     private let listener: String
@@ -36,7 +36,7 @@ final class QuorumPeers: @unchecked Sendable {
     }
 
     init(
-        network: any Network, clusterID: String, listener: String, bootstrap: [Endpoint],
+        network: PeerNetwork, clusterID: String, listener: String, bootstrap: [Endpoint],
         world: World
     ) {
         self.network = network

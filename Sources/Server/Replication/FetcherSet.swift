@@ -19,12 +19,12 @@ final class FetcherSet: Sendable {
     private let own: BrokerID
     private let listener: String
     private let view: CurrentView
-    private let network: any Network
+    private let network: PeerNetwork
     private let world: World
 
     /// - Parameter listener: by whose name brokers know each other's addresses.
     init(
-        own: BrokerID, listener: String, view: CurrentView, network: any Network, world: World
+        own: BrokerID, listener: String, view: CurrentView, network: PeerNetwork, world: World
     ) {
         self.own = own
         self.listener = listener

@@ -53,7 +53,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private let leader: BrokerID
     private let own: BrokerID
     private let directory: Directory
-    private let network: any Network
+    private let network: PeerNetwork
     private let loop: any EventLoop
     private let world: World
 
@@ -68,7 +68,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     private var linkPause = pauses.lowerBound
 
     init(
-        from leader: BrokerID, to own: BrokerID, _ directory: Directory, network: any Network,
+        from leader: BrokerID, to own: BrokerID, _ directory: Directory, network: PeerNetwork,
         loop: any EventLoop, world: World
     ) {
         self.leader = leader

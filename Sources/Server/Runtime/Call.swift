@@ -15,17 +15,39 @@ package struct RequestHead: Sendable {
 
 /// How long an answer may be, where large requests are carried out, and where the operator hears of
 /// connections that are closed.
-struct AnswerRules: Sendable {
+final class AnswerRules: Sendable {
+    /// Beyond so many nobody means what he asks; a frame of one megabyte may hold hundreds of thousands.
+    static let elementLimit = 1_000_000
+
+    /// Things that one request may name.
+    let maximumElements: Int
     /// The most bytes of an answer, its length field included. The default is what that field can
     /// say.
-    var maximumBytes = Int(Int32.max)
+    let maximumBytes: Int
     /// The same without records, which are sent from their files.
-    var maximumMemory = Int.max
+    let maximumMemory: Int
     /// nil: all on the loop.
-    var background: (any BackgroundWork)?
+    let background: (any BackgroundWork)?
     /// nil: everybody may do everything.
-    var access: AccessGuard?
+    let access: AccessGuard?
+    /// nil: quotas do not count here.
+    let throttles: Throttles?
     let peerLog: RateLimitedLog
+
+    init(
+        maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
+        maximumElements: Int = elementLimit,
+        background: (any BackgroundWork)? = nil, access: AccessGuard? = nil,
+        throttles: Throttles? = nil, peerLog: RateLimitedLog
+    ) {
+        self.maximumBytes = maximumBytes
+        self.maximumMemory = maximumMemory
+        self.maximumElements = maximumElements
+        self.background = background
+        self.access = access
+        self.throttles = throttles
+        self.peerLog = peerLog
+    }
 
     fileprivate var longest: Int { min(maximumBytes, maximumMemory) }
 }
@@ -41,6 +63,8 @@ package struct Call<Response: ResponseMessage>: Sendable {
     /// nil where requests are not counted.
     let meter: RequestMeter?
     let rules: AnswerRules
+    /// nil where the cluster has no quotas.
+    var usage: Throttles.Usage?
     /// Adds what was not allowed.
     var completion: (@Sendable (inout Response) -> Void)?
 
@@ -49,10 +73,12 @@ package struct Call<Response: ResponseMessage>: Sendable {
     /// Sends the response in the place that belongs to this request. One that is longer than an
     /// answer may be closes the connection.
     func answer(_ response: Response) {
-        if let completion {
-            var response = response
-            completion(&response)
-            return send(response)
+        if completion == nil, usage == nil { return send(response) }
+        var response = response
+        completion?(&response)
+        if let usage {
+            response.throttleTimeMs = usage.delay(after: response)
+            connection.mute(forMilliseconds: response.throttleTimeMs)
         }
         send(response)
     }
@@ -67,7 +93,10 @@ package struct Call<Response: ResponseMessage>: Sendable {
     }
 
     /// The client expects no response (acks=0).
-    func answerNothing() { complete([], nil) }
+    func answerNothing() {
+        if let usage { connection.mute(forMilliseconds: usage.delay()) }
+        complete([], nil)
+    }
 
     private func complete(_ payloads: [Payload], _ errors: AnswerErrors?) {
         if connection.loop.isCurrent {
@@ -104,6 +133,17 @@ package struct Call<Response: ResponseMessage>: Sendable {
 }
 
 extension Connection {
+    /// Reads no further request for a while. From any thread.
+    func mute(forMilliseconds delay: Int32) {
+        if delay <= 0 { return }
+        loop.enter { [self] in
+            mute()
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Int64(delay))) { [weak self] in
+                self?.unmute()
+            }
+        }
+    }
+
     /// Closes the connection for something that its peer asked for. The peer gets no word of why,
     /// so the operator does. On the connection's loop.
     func close(because reason: String, _ peerLog: RateLimitedLog) {

@@ -37,8 +37,6 @@ extension Connection {
 }
 
 extension RequestRouter {
-    /// Beyond so many nobody means what he asks; a frame of one megabyte may hold hundreds of thousands.
-    private static let mostElements = 1_000_000
 
     /// Reads a request with very many elements, and has it carried out, in the background.
     func serveLarge(
@@ -49,7 +47,7 @@ extension RequestRouter {
         let isTaken = connection.carryOut(slot, with: reader, in: background, .requests) {
             [self] reader, _ in
             var reader = reader
-            reader.elementsLeft = Self.mostElements
+            reader.elementsLeft = rules.maximumElements
             do throws(DecodeError) {
                 try route.decodeAndHandle(&reader, head, connection, slot, meter, rules)
             } catch {

@@ -12,6 +12,12 @@ package struct MemoryShares: Sendable {
     package let opened: Int
     /// What members say of themselves to their groups.
     package let groups: Int
+    /// Transactional ids.
+    let transactions: Int
+    /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
+    let elements: Int
+    /// Not bytes: connections in a handshake or a login. Each takes up to 200 KB.
+    let strangers: Int
 
     package init(_ configuration: BrokerConfiguration, of memory: Int) {
         frames = configuration.queuedMaxRequestBytes ?? memory / 4
@@ -19,6 +25,9 @@ package struct MemoryShares: Sendable {
         answer = memory / 16
         opened = memory / 16
         groups = memory / 8
+        transactions = memory / 8
+        elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
+        strangers = min(max(memory >> 20, 128), 4096)
     }
 
     /// The longest request: others have room beside it.

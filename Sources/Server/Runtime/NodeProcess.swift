@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// The processes `brokerd` and `controllerd`: a node from the command line until a signal.
 package enum NodeProcess {
-    /// Serves until SIGTERM or SIGINT. Called once, on the main thread, before there are others.
+    /// Serves until SIGTERM, SIGINT or SIGHUP. Called once, on the main thread, before there are others.
     ///
     /// - Parameter arguments: with the program's own name first.
     /// - Returns: the exit code: 0 after a clean stop, 1 when the node could not start or go on.
@@ -53,19 +53,26 @@ package enum NodeProcess {
                 failure.withLock { $0 = $0 ?? reason }
                 signals.raise()
             }
+            // Before the ready line: who reads that may send a signal at once.
+            isStarted.store(true, ordering: .releasing)
             let elapsed = world.clock.monotonic().milliseconds(since: started)
             let addresses = node.listeners.map(\.description).joined(separator: ",")
             PosixProcess.write(
                 "ready \(addresses) node.id=\(node.nodeID) cluster.id=\(node.clusterID) "
                     + "in \(elapsed) ms\n", to: .output)
+            world.log(
+                .info,
+                "\(daemon) \(Release.version) listens on \(addresses), with its data in "
+                    + configuration.logDirectories.joined(separator: ", "))
             PosixProcess.releaseStartData()
-            isStarted.store(true, ordering: .releasing)
             stop.sleep()
             let isClean = node.stop()
             if let reason = failure.withLock({ $0 }) {
                 world.log(.error, "stopped: \(reason)")
                 return 1
             }
+            world.log(
+                .info, isClean ? "stopped cleanly" : "stopped; the next start checks the logs")
             return isClean ? 0 : 1
         } catch {
             PosixProcess.write("\(daemon): \(error)\n", to: .error)

@@ -14,6 +14,12 @@ protocol RequestHandler: Sendable {
     static var announcedVersions: ClosedRange<Int16> { get }
     /// Elements of arrays in a request that is carried out on the connection's loop: about a millisecond's work.
     static var elementsOnLoop: Int { get }
+    /// Whether a short request has so long an answer that it belongs in the background, too.
+    func isLarge(_ request: Request, version: Int16) -> Bool
+    /// Takes out what the client may not do. By default the request knows.
+    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response>
+    /// Whether quotas count the request. They leave out what brokers ask each other.
+    static func isMetered(_ request: Request, version: Int16) -> Bool
     /// Runs on the connection's loop and must not block; or, where the request names very many things, on a
     /// background thread, and the connection's next request waits until it returns. Ends `call` now or later.
     func handle(_ request: Request, _ call: Call<Request.Response>)
@@ -22,10 +28,15 @@ protocol RequestHandler: Sendable {
 extension RequestHandler {
     static var announcedVersions: ClosedRange<Int16> { versions }
     static var elementsOnLoop: Int { 1000 }
+    func isLarge(_: Request, version _: Int16) -> Bool { false }
+    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
+        request.restrict(to: access)
+    }
+    static func isMetered(_: Request, version _: Int16) -> Bool { true }
 }
 
 /// A handler with its types hidden, for the router's table.
-struct Route: Sendable {
+final class Route: Sendable {
     let apiKey: APIKey
     let versions: ClosedRange<Int16>
     let announcedVersions: ClosedRange<Int16>
@@ -42,14 +53,28 @@ struct Route: Sendable {
         elementsOnLoop = Handler.elementsOnLoop
         decodeAndHandle = {
             (reader, head, connection, slot, meter, rules) throws(DecodeError) in
+            var usage = rules.throttles?.begin(head)
+            defer { usage?.handled() }
             // What follows the body is passed over, as Kafka does: librdkafka sends a few bytes
             // too many when it asks for all topics.
             var request = try Handler.Request(from: &reader, version: head.version)
+            if slot == nil, rules.background != nil, handler.isLarge(request, version: head.version)
+            {
+                throw DecodeError(.tooManyElements, at: 0)
+            }
+            if usage != nil, !Handler.isMetered(request, version: head.version) { usage = nil }
+
             var call = Call<Handler.Request.Response>(
                 head: head, connection: connection, slot: slot ?? connection.reserveReply(),
-                meter: meter, rules: rules)
-            if let access = rules.access?.access(of: head.principal, from: connection.peerAddress) {
-                switch request.restrict(to: access) {
+                meter: meter, rules: rules, usage: usage)
+            if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
+                return call.close("\(head.principal) is minutes beyond its producer_byte_rate")
+            }
+            if let access = rules.access {
+                let verdict = access.judge(
+                    head, from: connection.peerAddress, at: connection.loop.now
+                ) { Handler.restrict(&request, to: $0) }
+                switch verdict {
                 case .allowed: break
                 case .partly(let complete): call.completion = complete
                 case .refused(let response): return call.answer(response)
@@ -121,15 +146,18 @@ final class RequestRouter: ConnectionHandler, Sendable {
                 return reject(
                     connection, "a request of \(key) version \(version), served are \(served)")
             }
-            reader = ByteReader(frame)
-            if rules.background != nil { reader.elementsLeft = route.elementsOnLoop }
+            reader = ByteReader(frame, elements: rules.maximumElements)
             let header = try RequestHeader(from: &reader)
+            if rules.background != nil { reader.elementsLeft = route.elementsOnLoop }
             let head = RequestHead(
                 apiKey: key, version: version, correlationID: header.correlationId,
                 clientID: header.clientId, principal: principal)
             let (start, meter) = (reader, meter(key, version, connection))
             do throws(DecodeError) {
-                try route.decodeAndHandle(&reader, head, connection, nil, meter, rules)
+                func handle() throws(DecodeError) {
+                    try route.decodeAndHandle(&reader, head, connection, nil, meter, rules)
+                }
+                if let meters { try meters.timing(key, handle) } else { try handle() }
             } catch {
                 guard case .tooManyElements = error.reason, let background = rules.background else {
                     throw error
@@ -139,6 +167,13 @@ final class RequestRouter: ConnectionHandler, Sendable {
         } catch {
             reject(connection, "a malformed request: \(error)")
         }
+    }
+
+    /// The longest request of a client; nil for what its listener allows. A controller does everything on the quorum's loop,
+    /// so only nodes may ask it much.
+    func frameLimit(for principal: Principal, on connection: any Connection) -> Int? {
+        guard rules.background == nil, let access = rules.access else { return nil }
+        return access.isNode(principal, at: connection.peerAddress) ? nil : 32 << 10
     }
 
     /// Counts a request that is served.

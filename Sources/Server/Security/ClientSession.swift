@@ -9,6 +9,7 @@ internal import ApusWireProtocol
 /// States: *unknown* (a mechanism is awaited; what is served may be asked before), *logging in*, *known*, and
 /// *refused*, which ends the connection. Inputs: frames, and time. A client that is known logs in again before its
 /// login runs out (KIP-368), as the same user and by the same mechanism; else its next request ends the connection.
+/// So does a request of a user of SCRAM who was deleted.
 ///
 /// Who has not said who he is within half a minute is gone. Until then his requests are short.
 ///
@@ -18,7 +19,7 @@ internal import ApusWireProtocol
 final class ClientSession: ConnectionHandler, @unchecked Sendable {
     private enum State {
         /// Its certificate is looked at when the first request comes.
-        case certified
+        case certified(PrincipalMapping)
         case unknown
         /// - Parameter isBare: without SaslAuthenticate around its messages, as clients before KIP-152 log in.
         case loggingIn(Login, mechanism: String, isBare: Bool)
@@ -34,36 +35,61 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     }
 
     private let router: RequestRouter
-    private let security: ClientSecurity
+    private let security: ListenerSecurity
+    private let users: CurrentView?
+    private let strangers: NewestConnections
     private var state: State
     /// Of the last login.
     private var identity: Identity?
     /// Questions what is served, before the login. A client that asks in a version of the future asks again.
     private var questions = 0
+    private var hasSpoken = false
+    private var lastLogin: MonotonicTime?
+    /// The offset of the metadata in which the user was last found.
+    private var userChecked = Offset.none
 
     private static let patienceMilliseconds: Int64 = 30_000
 
-    init(_ router: RequestRouter, _ security: ClientSecurity, on connection: any Connection) {
+    init(
+        _ router: RequestRouter, _ security: ListenerSecurity, users: CurrentView?,
+        among strangers: NewestConnections, on connection: any Connection
+    ) {
         self.router = router
         self.security = security
-        state = security.login == nil ? .certified : .unknown
-        if let login = security.login { connection.limitFrames(to: login.mostBytes + 1024) }
+        self.users = users
+        self.strangers = strangers
+        if let oldest = strangers.add(connection) {
+            oldest.loop.execute {
+                router.reject(oldest, "too many connections have not said who they are")
+            }
+        }
+        state =
+            if case .certificate(let mapping) = security { .certified(mapping) } else { .unknown }
+        connection.limitFrames(
+            to: security.login.map { $0.mostBytes + 1024 }
+                ?? router.frameLimit(for: .anonymous, on: connection))
         let end = connection.loop.now.adding(milliseconds: Self.patienceMilliseconds)
         _ = connection.loop.schedule(at: end) { [weak self, weak connection] in
             guard let self, let connection, identity == nil else { return }
+            // Controllers and load balancers connect only to see that this process lives.
+            if !hasSpoken { return connection.close("it has said nothing") }
             router.reject(connection, "it has not said who it is")
         }
     }
 
     func received(frame: Bytes, on connection: any Connection) {
+        hasSpoken = true
         switch state {
         case .refused: return
-        case .certified:
-            let name = connection.peerCertificateName
-            let principal = name.map { Principal(user: $0) }
-            identity = Identity(principal: principal ?? .anonymous, mechanism: "", end: nil)
-            state = .known
-            router.serve(frame, on: connection, as: principal ?? .anonymous)
+        case .certified(let mapping):
+            do {
+                let name = try connection.peerCertificateName.map {
+                    try mapping.user(forSubject: $0)
+                }
+                let principal = name.map { Principal(user: $0) } ?? .anonymous
+                admit(Identity(principal: principal, mechanism: "", end: nil), on: connection)
+                router.serve(frame, on: connection, as: principal)
+            } catch { refuse(connection, "\(error)") }
         case .loggingIn(var login, let mechanism, isBare: true):
             step(&login, mechanism, frame, on: connection) { answer in
                 guard let answer = answer.success else { return connection.finish("refused") }
@@ -92,7 +118,11 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         default:
             if let identity, case .known = state {
                 if let end = identity.end, connection.loop.now >= end {
-                    return router.reject(connection, "its login has run out")
+                    return router.reject(
+                        connection, "the login of \(identity.principal) has run out")
+                }
+                if isDeleted(identity) {
+                    return router.reject(connection, "\(identity.principal) was deleted")
                 }
                 return router.serve(frame, on: connection, as: identity.principal)
             }
@@ -102,6 +132,16 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
             }
             router.serve(frame, on: connection, as: .anonymous)
         }
+    }
+
+    private func isDeleted(_ identity: Identity) -> Bool {
+        guard let view = users?.now, view.image.provenance.offset != userChecked else {
+            return false
+        }
+        userChecked = view.image.provenance.offset
+        guard let scram = ScramMechanism(name: identity.mechanism) else { return false }
+        return view.image.scramCredential(of: identity.principal.name, mechanism: scram.rawValue)
+            == nil
     }
 
     // MARK: Logging in
@@ -118,12 +158,12 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
             call.answer(response)
             return refuse(connection, "it chose a mechanism in the middle of a login")
         }
-        guard let login = Login(request.mechanism, rules) else {
+        guard let login = Login(request.mechanism, rules, users: users) else {
             response.errorCode = ErrorCode.unsupportedSaslMechanism.rawValue
             call.answer(response)
             return refuse(
                 connection,
-                "it wants to log in by '\(request.mechanism)', enabled are "
+                "it wants to log in by '\(request.mechanism.utf8.count > 64 ? "…" : request.mechanism)', enabled are "
                     + rules.mechanisms.joined(separator: ", "))
         }
         state = .loggingIn(login, mechanism: request.mechanism, isBare: head.version == 0)
@@ -166,15 +206,16 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
             if message.count > rules.mostBytes {
                 throw LoginRefused("a message of \(message.count) bytes is too long for a login")
             }
-            switch try login.take(message) {
+            switch try login.take(message, at: rules.world.clock.wall()) {
             case .goesOn(let answer):
                 if case .loggingIn(_, _, let isBare) = state {
                     state = .loggingIn(login, mechanism: mechanism, isBare: isBare)
                 }
                 reply(Answer(success: answer))
-            case .success(let user, let answer):
-                try enter(Principal(user: user), mechanism, rules, on: connection)
-                reply(Answer(success: answer, lifetime: rules.lifetime ?? 0))
+            case .success(let user, let answer, let validity):
+                let lifetime = [validity, rules.lifetime].compactMap { $0 }.min()
+                try enter(Principal(user: user), mechanism, for: lifetime, on: connection)
+                reply(Answer(success: answer, lifetime: lifetime ?? 0))
             }
         } catch {
             refuse(connection, "\(mechanism): \(error)", after: rules.refusalDelay) {
@@ -184,18 +225,27 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     }
 
     private func enter(
-        _ principal: Principal, _ mechanism: String, _ rules: LoginRules,
+        _ principal: Principal, _ mechanism: String, for lifetime: Int64?,
         on connection: any Connection
     ) throws(LoginRefused) {
         if let identity, identity.principal != principal || identity.mechanism != mechanism {
             throw LoginRefused(
                 "it was \(identity.principal), and wants to go on as \(principal) by \(mechanism)")
         }
-        identity = Identity(
-            principal: principal, mechanism: mechanism,
-            end: rules.lifetime.map { connection.loop.now.adding(milliseconds: $0) })
-        state = .known
-        connection.limitFrames(to: nil)
+        // Logins cost more than requests, and no quota counts them.
+        let now = connection.loop.now
+        if let lastLogin, now.milliseconds(since: lastLogin) < 100 {
+            connection.mute(forMilliseconds: 100)
+        }
+        lastLogin = now
+        let end = lifetime.map { now.adding(milliseconds: $0) }
+        admit(Identity(principal: principal, mechanism: mechanism, end: end), on: connection)
+    }
+
+    private func admit(_ new: Identity, on connection: any Connection) {
+        if identity == nil { strangers.remove(connection) }
+        (identity, state) = (new, .known)
+        connection.limitFrames(to: router.frameLimit(for: new.principal, on: connection))
     }
 
     /// Says no more than `reply` does to the client, and why to the operator.
@@ -220,7 +270,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     private func read<Request: RequestMessage>(
         _ frame: Bytes, _: Request.Type
     ) throws(DecodeError) -> (Request, RequestHead) {
-        var reader = ByteReader(frame)
+        var reader = ByteReader(frame, elements: 10_000)
         let header = try RequestHeader(from: &reader)
         guard Request.versions.contains(header.apiVersion) else {
             throw DecodeError(.unsupportedVersion(Int(header.apiVersion)), at: 2)
@@ -235,14 +285,9 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     }
 
     func closed(_ connection: any Connection, reason: String) {
+        if identity == nil { strangers.remove(connection) }
         router.closed(connection, reason: reason)
     }
-}
-
-/// What a listener knows clients by.
-struct ClientSecurity: Sendable {
-    /// nil where nobody has to log in.
-    let login: LoginRules?
 }
 
 extension RequestRouter {

@@ -25,8 +25,16 @@ package enum SecurityProtocol: Int16, Sendable, CaseIterable {
     var asksForLogin: Bool { self == .saslPlaintext || self == .saslSSL }
 }
 
+/// What a listener knows clients by.
+enum ListenerSecurity: Sendable {
+    case certificate(PrincipalMapping)
+    case login(LoginRules)
+
+    var login: LoginRules? { if case .login(let rules) = self { rules } else { nil } }
+}
+
 /// What a listener asks of those who log in.
-struct LoginRules: Sendable {
+final class LoginRules: Sendable {
     /// In the order of `sasl.enabled.mechanisms`.
     let mechanisms: [String]
     /// Of PLAIN.
@@ -35,11 +43,31 @@ struct LoginRules: Sendable {
     let lifetime: Int64?
     /// How long a refusal is held back, so that guessing takes its time.
     let refusalDelay: Int64
-    let scramCredential: @Sendable (String, ScramMechanism) -> ScramCredential?
-    /// See `ScramServer`.
-    let pepper: Secret
-    let random: any RandomSource
+    /// Of OAUTHBEARER.
+    let issuer: TokenIssuer?
+    /// A password alone is not enough there.
+    let needsCertificate: Bool
+    let world: World
 
     /// The longest message of a login (`sasl.server.max.receive.size`).
     let mostBytes: Int
+
+    init(of listener: String, _ values: ConfigurationValues, _ world: World, _ network: any Network)
+        throws
+    {
+        func text(_ setting: String) -> String { values.text(setting, of: listener) ?? "" }
+        let mechanisms = ConfigurationText.list(text("sasl.enabled.mechanisms"))
+        self.mechanisms = mechanisms
+        users = values.text("sasl.jaas.config", of: listener, for: "PLAIN").flatMap {
+            try? LoginModule($0)
+        }
+        lifetime = Int64(text("connections.max.reauth.ms")).flatMap { $0 > 0 ? $0 : nil }
+        refusalDelay = values.int64("connection.failed.authentication.delay.ms")
+        issuer =
+            mechanisms.contains("OAUTHBEARER")
+            ? try TokenIssuer(of: listener, values, world, network) : nil
+        needsCertificate = text("ssl.client.auth") == "required"
+        self.world = world
+        mostBytes = Int(text("sasl.server.max.receive.size")) ?? 0
+    }
 }

@@ -202,5 +202,6 @@ package enum AllMessages {
         ("ConsumerGroupRegularExpressionValue", ConsumerGroupRegularExpressionValue.self),
         ("ConsumerProtocolAssignment", ConsumerProtocolAssignment.self),
         ("ConsumerProtocolSubscription", ConsumerProtocolSubscription.self),
+        ("DefaultPrincipalData", DefaultPrincipalData.self),
     ]
 }

@@ -10,7 +10,7 @@ struct BrokerRequests {
     let name = BrokerUnderFire.topics[0]
 
     var all: [any RequestMessage] {
-        records + metadata + topicChanges + settings + groups
+        records + metadata + topicChanges + settings + groups + security
     }
 
     // MARK: Records

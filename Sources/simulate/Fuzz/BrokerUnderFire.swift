@@ -193,6 +193,8 @@ final class BrokerUnderFire: Sendable {
             "listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=/data",
             "auto.create.topics.enable=false", "socket.request.max.bytes=1048576",
             "offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true",
         ]
         let command = DaemonCommandLine(.brokerd, files: files, hostName: "localhost")
         guard

@@ -18,5 +18,6 @@ struct FuzzTarget: Sendable {
 
     /// All targets, in the order in which they run.
     static let all: [FuzzTarget] =
-        RecordTargets.all + MessageTargets.all + LogTargets.all + BrokerTargets.all
+        RecordTargets.all + MessageTargets.all + LogTargets.all + SecurityTargets.all
+        + BrokerTargets.all
 }

@@ -204,13 +204,12 @@ extension TransactionScenario {
     var state: String { get throws { try describe().transactionState } }
 
     func list(
-        _ change: (inout ListTransactionsRequest) -> Void = { _ in }, pattern: String? = nil
+        _ change: (inout ListTransactionsRequest) -> Void = { _ in }
     ) throws -> [String] {
         var request = ListTransactionsRequest()
         change(&request)
-        let asked = request
-        let pattern = try pattern.map { try TopicPattern($0) }
-        let answer = try ask(version: 2) { $0.list(asked, pattern: pattern, $1) }
+        let filter = TransactionFilter(request)
+        let answer = try ask(version: 2) { $0.list(filter, $1) }
         let listed = try #require(answer.content as? [ListTransactionsResponse.TransactionState])
         return listed.map(\.transactionalId)
     }

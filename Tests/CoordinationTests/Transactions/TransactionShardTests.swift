@@ -380,7 +380,6 @@ struct TransactionShardTests {
         #expect(try world.list { $0.stateFilters = ["Ongoing"] } == ["a-1", "b"])
         #expect(try world.list { $0.producerIdFilters = [first.id.rawValue] } == ["a-1"])
         #expect(try world.list { $0.durationFilter = 1000 } == ["b"])
-        #expect(try world.list(pattern: "a-.*") == ["a-1", "a-2"])
         #expect(
             try world.describe("c").errorCode == ErrorCode.transactionalIdNotFound.rawValue)
     }

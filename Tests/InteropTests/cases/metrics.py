@@ -11,14 +11,14 @@ from harness import Context, case
 from record import Record
 
 METRICS = {"metrics.listener": "127.0.0.1:0", "group.initial.rebalance.delay.ms": "0"}
-LISTENS = re.compile(r"metrics at (http://\S+)/metrics")
+LISTENS = re.compile(r"metrics at (https?://\S+)/metrics")
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ([0-9.]+)$")
 LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 
 
-def get(broker: Broker, path: str) -> str:
+def get(broker: Broker, path: str, tls=None) -> str:
     base = LISTENS.findall(broker.log_text())[-1]
-    with urllib.request.urlopen(base + path, timeout=20) as answer:
+    with urllib.request.urlopen(base + path, timeout=20, context=tls) as answer:
         return answer.read().decode()
 
 

@@ -2,10 +2,12 @@
 
 import asyncio
 import re
-import ssl
-from pathlib import Path
 
+import aiokafka.abc
+import wire
+from cases.metrics import METRICS, get
 from clients import aio_kafka, kcat
+from clients.admin import confluent_admin
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import (
     AclBinding,
@@ -19,26 +21,27 @@ from confluent_kafka.admin import (
     ScramMechanism,
     UserScramCredentialUpsertion,
 )
+from definitions import API
 from harness import Context, case
 from kafka import KafkaConsumer, KafkaProducer
 from kafka import TopicPartition as Partition
+from kafka.net.sasl import oauth as kafka_oauth
+from secure import AUTHORITY, AUTHORIZER, CERTIFICATES, PLAIN, STORES, client_tls, librdkafka
 
-CERTIFICATES = Path(__file__).resolve().parents[2] / "Certificates"
-AUTHORITY = str(CERTIFICATES / "ca.pem")
-PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SETTINGS = {
     "listeners": "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0,SSL://127.0.0.1:0",
-    "ssl.keystore.location": str(CERTIFICATES / "server.pem"),
-    "ssl.truststore.location": AUTHORITY,
+    **STORES,
     "listener.name.ssl.ssl.client.auth": "required",
     "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
     "sasl.jaas.config": f'{PLAIN} user_alice="hers" user_bob="his";',
-    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "group.initial.rebalance.delay.ms": 0,
+    **AUTHORIZER,
     # The operator comes over the listener without a login.
     "super.users": "User:ANONYMOUS",
 }
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 TOPIC = "guarded"
+BROKER_RESOURCE = 4
 
 
 def addresses(broker) -> dict:
@@ -55,7 +58,7 @@ def allow(operator, user, operation, kind, name, pattern=ResourcePatternType.LIT
 
 def prepare(broker) -> AdminClient:
     """The topic, alice's rights on it, and her password for SCRAM."""
-    operator = AdminClient({"bootstrap.servers": addresses(broker)["PLAINTEXT"]})
+    operator = confluent_admin(broker.address)
     for future in operator.create_topics([NewTopic(TOPIC, 1, 1)]).values():
         future.result(30)
     for operation in (AclOperation.READ, AclOperation.WRITE):
@@ -71,24 +74,33 @@ def prepare(broker) -> AdminClient:
     return operator
 
 
-def librdkafka(address, mechanism, password="hers", user="alice") -> dict:
-    return {
-        "bootstrap.servers": address,
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": AUTHORITY,
-        "sasl.mechanism": mechanism,
-        "sasl.username": user,
-        "sasl.password": password,
-    }
+class Token(kafka_oauth.AbstractTokenProvider):
+    def __init__(self, text):
+        self.text = text
+
+    def token(self):
+        return self.text
 
 
-def by_confluent(address, mechanism, value):
-    failures = []
-    producer = Producer(librdkafka(address, mechanism) | {"enable.idempotence": True})
-    producer.produce(TOPIC, value, on_delivery=lambda error, _: error and failures.append(error))
-    assert producer.flush(30) == 0 and not failures, failures
+class AwaitedToken(Token, aiokafka.abc.AbstractTokenProvider):
+    async def token(self):
+        return self.text
+
+
+def python_login(mechanism, secret, provider) -> dict:
+    """Settings that kafka-python and aiokafka have in common."""
+    login = dict(security_protocol="SASL_SSL", ssl_context=client_tls(), sasl_mechanism=mechanism)
+    if mechanism == "OAUTHBEARER":
+        return login | dict(sasl_oauth_token_provider=provider(secret))
+    return login | dict(sasl_plain_username="alice", sasl_plain_password=secret)
+
+
+def by_confluent(address, mechanism, secret, value):
+    login = librdkafka(address, mechanism, secret)
+    error = delivery(login | {"enable.idempotence": True}, value=value)
+    assert error is None, KafkaError(error)
     group = {"group.id": f"readers-{value}", "auto.offset.reset": "earliest"}
-    consumer = Consumer(librdkafka(address, mechanism) | group)
+    consumer = Consumer(login | group | {"fetch.wait.max.ms": 20})
     consumer.subscribe([TOPIC])
     while (message := consumer.poll(30)) is not None:
         assert not message.error(), message.error()
@@ -98,11 +110,8 @@ def by_confluent(address, mechanism, value):
     raise AssertionError("the record does not come")
 
 
-def by_kafka_python(address, mechanism, value):
-    login = dict(
-        bootstrap_servers=address, security_protocol="SASL_SSL", ssl_cafile=AUTHORITY,
-        sasl_mechanism=mechanism, sasl_plain_username="alice", sasl_plain_password="hers",
-    )
+def by_kafka_python(address, mechanism, secret, value, **settings):
+    login = python_login(mechanism, secret, Token) | dict(bootstrap_servers=address, **settings)
     producer = KafkaProducer(**login)
     place = producer.send(TOPIC, value.encode()).get(30)
     producer.close()
@@ -113,12 +122,9 @@ def by_kafka_python(address, mechanism, value):
     consumer.close()
 
 
-def by_aiokafka(address, mechanism, value):
+def by_aiokafka(address, mechanism, secret, value):
     async def work():
-        login = dict(
-            security_protocol="SASL_SSL", ssl_context=ssl.create_default_context(cafile=AUTHORITY),
-            sasl_mechanism=mechanism, sasl_plain_username="alice", sasl_plain_password="hers",
-        )
+        login = python_login(mechanism, secret, AwaitedToken)
         async with aio_kafka.producer(address, **login) as producer:
             place = await producer.send_and_wait(TOPIC, value.encode())
         async with aio_kafka.consumer(address, **login) as consumer:
@@ -129,16 +135,36 @@ def by_aiokafka(address, mechanism, value):
     asyncio.run(work())
 
 
-def by_kcat(address, mechanism, value):
-    options = [
-        word
-        for name, text in librdkafka(address, mechanism).items()
-        if name != "bootstrap.servers"
-        for word in ("-X", f"{name}={text}")
-    ]
+def kcat_options(config) -> list:
+    return [word for name, text in config.items() for word in ("-X", f"{name}={text}")]
+
+
+def by_kcat(address, mechanism, secret, value):
+    options = kcat_options(librdkafka(address, mechanism, secret) | {"fetch.wait.max.ms": 20})
     kcat.run(address, *options, "-P", "-t", TOPIC, "-p", "0", stdin=value.encode())
     seen = kcat.run(address, *options, "-C", "-t", TOPIC, "-p", "0", "-o", "-1", "-e", "-q")
     assert seen.decode().strip() == value, seen
+
+
+def require_refused(name, attempt):
+    try:
+        attempt()
+    except Exception as error:
+        # The clients in Python do not say why they cannot connect.
+        if not re.search("Authentication fail|Unable to bootstrap", str(error)):
+            raise
+    else:
+        raise AssertionError(f"{name} is let in with a wrong secret")
+
+
+def try_logins(address, mechanism, clients, right, wrong):
+    """Each client writes and reads with the right secret, and is refused with the wrong one."""
+    for client in clients:
+        name = f"{client.__name__}-{mechanism}"
+        client(address, mechanism, right, name)
+        # kafka-python tries a refused login again until its time is over.
+        brief = {"bootstrap_timeout_ms": 600} if client is by_kafka_python else {}
+        require_refused(name, lambda: client(address, mechanism, wrong, name, **brief))
 
 
 @case("clients log in over TLS by each mechanism, and with a wrong password they do not")
@@ -146,16 +172,8 @@ def logins(context: Context):
     clients = [by_confluent, by_kafka_python, by_aiokafka, by_kcat]
     with context.own_broker(SETTINGS) as broker:
         prepare(broker)
-        address = addresses(broker)["SASL_SSL"]
         for mechanism in MECHANISMS:
-            for client in clients:
-                client(address, mechanism, f"{client.__name__}-{mechanism}")
-            errors = []
-            wrong = Producer(
-                librdkafka(address, mechanism, "wrong") | {"error_cb": lambda e: errors.append(e.code())}
-            )
-            while KafkaError._AUTHENTICATION not in errors:
-                wrong.poll(1)
+            try_logins(addresses(broker)["SASL_SSL"], mechanism, clients, "hers", "wrong")
 
 
 @case("a client's certificate is its name, and without one it is not let in")
@@ -166,6 +184,7 @@ def certificates(context: Context):
             "bootstrap.servers": addresses(broker)["SSL"],
             "security.protocol": "SSL",
             "ssl.ca.location": AUTHORITY,
+            "log_level": 0,
         }
         own = str(CERTIFICATES / "client.pem")
         name = "CN=alice,OU=Tests,O=Apus"
@@ -174,16 +193,22 @@ def certificates(context: Context):
         assert delivery(config | {"message.timeout.ms": 3000}) == KafkaError._MSG_TIMED_OUT
 
 
-def delivery(config, topic=TOPIC):
-    """The error of a record's delivery; None where it arrived."""
+def delivery(config, topic=TOPIC, value="x"):
+    """The error of a record's delivery, or of the login before it; None where it arrived."""
     codes = []
-    producer = Producer(config)
-    producer.produce(topic, b"x", on_delivery=lambda error, _: codes.append(error and error.code()))
-    producer.flush(30)
+
+    def note_refusal(error):
+        if error.code() == KafkaError._AUTHENTICATION:
+            codes.append(error.code())
+
+    producer = Producer(config | {"error_cb": note_refusal})
+    producer.produce(topic, value, on_delivery=lambda error, _: codes.append(error and error.code()))
+    while not codes:
+        producer.poll(0.05)
     return codes[0]
 
 
-@case("access rules refuse as Kafka's do: no Write, no Read on the group, a denial over a permission")
+@case("access rules refuse as Kafka's do: no Write, no Read on the group, a prefix, a denial")
 def rules(context: Context):
     with context.own_broker(SETTINGS) as broker:
         operator = prepare(broker)
@@ -191,8 +216,11 @@ def rules(context: Context):
         bob = librdkafka(address, "PLAIN", "his", "bob")
         refused = KafkaError.TOPIC_AUTHORIZATION_FAILED
         assert delivery(bob) == refused
+        allow(operator, "bob", AclOperation.READ, ResourceType.TOPIC, TOPIC)
+        assert delivery(bob) == refused, "Read lets bob write"
         allow(operator, "bob", AclOperation.ALL, ResourceType.TOPIC, "guar", ResourcePatternType.PREFIXED)
         assert delivery(bob) is None
+        assert delivery(bob, "unguarded") == refused, "a prefix counts in the middle of a name"
         consumer = Consumer(bob | {"group.id": "readers-bob", "auto.offset.reset": "earliest"})
         consumer.subscribe([TOPIC])
         message = consumer.poll(30)
@@ -200,3 +228,36 @@ def rules(context: Context):
         consumer.close()
         allow(operator, "bob", AclOperation.WRITE, ResourceType.TOPIC, TOPIC, deny=True)
         assert delivery(bob) == refused
+        allow(operator, "bob", AclOperation.ALL, ResourceType.TOPIC, TOPIC)
+        assert delivery(bob) == refused, "a later permission counts over the denial"
+
+
+@case("no password or key is in the log, the metrics or DescribeConfigs", own_process=True)
+def secrets(context: Context):
+    mark = "s3cr3t"
+    pem = (CERTIFICATES / "server.pem").read_text()
+    start = pem.index("-----BEGIN PRIVATE KEY")
+    hidden = {
+        "sasl.jaas.config": f'{PLAIN} user_bob="{mark}-all";',
+        "listener.name.sasl_ssl.plain.sasl.jaas.config": f'{PLAIN} user_alice="{mark}-plain";',
+        "sasl.scram.initial.password": f"{mark}-scram",
+        "ssl.truststore.password": f"{mark}-store",
+        "ssl.keystore.certificate.chain": pem[:start],
+        "ssl.keystore.key": pem[start:],
+    }
+    settings = SETTINGS | METRICS | hidden | {"sasl.scram.initial.user": "first"}
+    del settings["ssl.keystore.location"]
+    with context.own_broker(settings) as broker:
+        prepare(broker)
+        address = addresses(broker)["SASL_SSL"]
+        try_logins(address, "PLAIN", [by_confluent], f"{mark}-plain", f"{mark}-wrong")
+        resource = {"resourceType": BROKER_RESOURCE, "resourceName": "1", "configurationKeys": None}
+        with wire.Connection(broker.address) as connection:
+            request = {"resources": [resource], "includeSynonyms": True}
+            described = str(API("DescribeConfigs", 4).ask(connection, request))
+        assert "sasl.jaas.config" in described, described
+        shown = {"DescribeConfigs": described, "the metrics": get(broker, "/metrics")}
+        broker.stop()
+        for place, text in (shown | {"the log": broker.log_text()}).items():
+            for secret in (mark, pem[start:].splitlines()[1]):
+                assert secret not in text, f"{secret} is in {place}"

@@ -35,6 +35,26 @@ def clean_stop(context: Context):
         broker.stop()
 
 
+@case("SIGHUP stops cleanly, but not under nohup", own_process=True)
+def hang_up(context: Context):
+    # The broker inherits what this process does with the signal. That is all that nohup sets.
+    before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    try:
+        with context.own_broker() as broker:
+            Confluent().produce(broker.address, "stop", 0, RECORDS)
+            broker.process.send_signal(signal.SIGHUP)
+            if broker.process.wait(20) != 0:
+                raise AssertionError(f"ended with {broker.process.returncode}{broker.tail()}")
+            signal.signal(signal.SIGHUP, signal.SIG_IGN)
+            broker.start()
+            broker.process.send_signal(signal.SIGHUP)
+            require_same(RECORDS, Confluent().consume(broker.address, "stop", 0))
+            broker.require_alive()
+            broker.stop()
+    finally:
+        signal.signal(signal.SIGHUP, before)
+
+
 @case("SIGINT ends with 0 as well", own_process=True)
 def interrupt(context: Context):
     with context.own_broker() as broker:

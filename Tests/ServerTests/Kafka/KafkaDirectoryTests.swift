@@ -45,7 +45,8 @@ struct KafkaDirectoryTests {
         let world = World.posix(log: log)
         let network = try EventLoopGroup(count: 1, world: world)
         defer { network.shutdown(drainMilliseconds: 0) }
-        let (storage, clusterID) = try Storage.open(configuration, world, network)
+        let (storage, clusterID) = try Storage.open(
+            configuration, world, network, NodeSecurity(configuration, world, network))
         #expect(clusterID == KafkaRecording.clusterID)
         #expect(storage.newDirectories.isEmpty && storage.unusableDirectories.isEmpty)
         let home = try storage.metadataDirectory(configuration.metadataLogDirectory)

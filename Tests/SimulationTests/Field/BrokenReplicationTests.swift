@@ -55,8 +55,8 @@ struct BrokenReplicationTests {
     @Test("two leaders die one after the other, and the third has what the first one committed")
     func cutToWatermark() throws {
         // How far the third one has got when the second one dies is a matter of milliseconds.
-        func tryOut(_ sabotage: Sabotage, killingAfter pause: Int64) throws {
-            let field = try ClusterField(of: 5, sabotage: sabotage)
+        func tryOut(_ sabotage: Sabotage, killingAfter pause: Int64, seed: UInt64) throws {
+            let field = try ClusterField(of: 5, seed: seed, sabotage: sabotage)
             try field.insist(field.records(0..<5))
             let first = try field.leader()
             // Whoever cuts its log takes long to fill it again.
@@ -72,11 +72,14 @@ struct BrokenReplicationTests {
             try field.start([first, second])
             try field.requireRecords(0..<6)
         }
-        let pauses: [Int64] = [5, 20, 50, 100, 200, 400, 800]
-        for pause in pauses { try tryOut(.none, killingAfter: pause) }
-        #expect(throws: (any Error).self, "it is not noticed") {
-            for pause in pauses { try tryOut(.cutToWatermark, killingAfter: pause) }
+        // And it depends on who leads the quorum, which the seed decides.
+        for seed in 1...5 as ClosedRange<UInt64> {
+            for pause in [5, 20, 50, 100, 200, 400, 800] as [Int64] {
+                try tryOut(.none, killingAfter: pause, seed: seed)
+                do { try tryOut(.cutToWatermark, killingAfter: pause, seed: seed) } catch { return }
+            }
         }
+        Issue.record("it is not noticed")
     }
 
     @Test("who leads again does not tell the end that it knew when it led before")

@@ -210,7 +210,7 @@ struct ClassicSubscription {
         _ metadata: Bytes,
         upTo newest: Int16 = ConsumerProtocolSubscription.versions.upperBound
     ) {
-        var reader = ByteReader(metadata)
+        var reader = ByteReader(metadata, elements: 1 << 20)
         guard let version = try? reader.readInt16(), version >= 0,
             let subscription = try? ConsumerProtocolSubscription(
                 from: &reader, version: min(version, newest))
@@ -253,7 +253,7 @@ extension ConsumerProfile.ClassicSide {
 
     private var version: Int16 {
         guard let metadata = protocols.first?.metadata else { return 0 }
-        var reader = ByteReader(metadata)
+        var reader = ByteReader(metadata, elements: 1 << 20)
         return (try? reader.readInt16()) ?? 0
     }
 }

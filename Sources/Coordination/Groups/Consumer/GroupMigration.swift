@@ -126,7 +126,7 @@ extension AssignedPartitions {
             self = .none
             return
         }
-        var reader = ByteReader(assignment)
+        var reader = ByteReader(assignment, elements: 1 << 20)
         guard let version = try? reader.readInt16(), version >= 0,
             let read = try? ConsumerProtocolAssignment(
                 from: &reader, version: min(version, ConsumerProtocolAssignment.versions.upperBound)

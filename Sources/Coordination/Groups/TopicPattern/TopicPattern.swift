@@ -25,11 +25,20 @@ package struct TopicPattern: Sendable {
         program = try PatternProgram(syntax, sizeLimit: Self.sizeLimit)
     }
 
-    package func matches(_ name: String) -> Bool {
+    /// Those whose whole name matches; nil where that takes more than a few tenths of a second.
+    package func filter<Element>(_ elements: [Element], by name: (Element) -> String) -> [Element]?
+    {
         var run = PatternRun(of: program)
-        run.begin(name)
-        return run.resume(until: .max) == true
+        var found: [Element] = []
+        for element in elements {
+            run.begin(name(element))
+            guard let matches = run.resume(until: 50_000_000) else { return nil }
+            if matches { found.append(element) }
+        }
+        return found
     }
+
+    package func matches(_ name: String) -> Bool { filter([name]) { $0 }?.isEmpty == false }
 }
 
 /// Why a text is no pattern, in words for the one who wrote it.

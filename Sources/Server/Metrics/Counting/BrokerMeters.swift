@@ -1,6 +1,7 @@
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Everything a broker counts while it runs. There is none unless somebody may ask for it.
 final class BrokerMeters: Sendable {
@@ -11,11 +12,27 @@ final class BrokerMeters: Sendable {
     let listeners: [String]
     let traffic = TrafficTotals()
     let damage = DamageMeter()
+    private let clock: any Clock
+    private let lastIdle: Mutex<(time: MonotonicTime, busy: Int64, thousandths: Int64)>
 
     init(listeners: [String], network: any Network, clock: any Clock) {
         self.listeners = listeners
         loops = network.loops
+        self.clock = clock
+        lastIdle = Mutex((clock.monotonic(), 0, 1000))
         byLoop = network.loops.map { _ in LoopMeters(listeners: listeners, clock: clock) }
+    }
+
+    /// The share of their time in which the loops waited, since an earlier call that is at least a second ago.
+    func idleThousandths() -> UInt64 {
+        let (now, busy) = (
+            clock.monotonic(), loops.reduce(0) { $0 + $1.busyNanoseconds } / Int64(loops.count)
+        )
+        return lastIdle.withLock { last in
+            let elapsed = now.milliseconds(since: last.time)
+            if elapsed >= 1000 { last = (now, busy, 1000 - (busy - last.busy) / 1000 / elapsed) }
+            return UInt64(clamping: last.thousandths)
+        }
     }
 
     /// The number of a loop among those of the network.

@@ -11,7 +11,8 @@ internal import Synchronization
 /// Errors are too many to have a place each and come seldom: they have a lock.
 final class LoopMeters: Sendable {
     /// Where one API's counters lie: first one for each version, then one for each bucket of time,
-    /// then the sum of times, then how many error codes said that there was none. Stored, because
+    /// then the sum of times, then how many error codes said that there was none,
+    /// then the time in handlers. Stored, because
     /// each request needs them.
     private struct Place {
         let firstVersion: Int
@@ -19,6 +20,7 @@ final class LoopMeters: Sendable {
         let buckets: Range<Int>
         var sum: Int { buckets.upperBound }
         var noError: Int { sum + 1 }
+        var local: Int { sum + 2 }
     }
 
     private struct Failure: Hashable {
@@ -50,7 +52,7 @@ final class LoopMeters: Sendable {
             let buckets = requests.upperBound..<requests.upperBound + TimeBuckets.count
             places[Int(api.key.rawValue)] = Place(
                 firstVersion: Int(api.versions.lowerBound), requests: requests, buckets: buckets)
-            end = buckets.upperBound + 2
+            end = buckets.upperBound + 3
         }
         self.places = places
         counters = CounterBank(count: end)
@@ -73,6 +75,16 @@ final class LoopMeters: Sendable {
         let place = places[Int(key.rawValue)]
         counters.addAlone(1, to: place.buckets.lowerBound + bucket)
         counters.addAlone(UInt64(nanoseconds), to: place.sum)
+    }
+
+    /// Runs a handler, and counts the time until it returns.
+    func timing<Failure: Error>(_ key: APIKey, _ handle: () throws(Failure) -> Void) throws(Failure)
+    {
+        let began = clock.monotonic().nanoseconds
+        try handle()
+        counters.addAlone(
+            UInt64(clamping: clock.monotonic().nanoseconds - began),
+            to: places[Int(key.rawValue)].local)
     }
 
     func add(_ errors: AnswerErrors, of key: APIKey) {
@@ -107,7 +119,8 @@ final class LoopMeters: Sendable {
     func times(_ api: APIDescription) -> RequestTimes {
         let place = places[Int(api.key.rawValue)]
         return RequestTimes(
-            buckets: place.buckets.map { counters[$0] }, nanoseconds: counters[place.sum])
+            buckets: place.buckets.map { counters[$0] }, nanoseconds: counters[place.sum],
+            localNanoseconds: counters[place.local])
     }
 
     /// How often each error code was answered.
@@ -150,12 +163,15 @@ struct RequestTimes: Sendable, Equatable {
     /// How many there are in each bucket, not in those below.
     var buckets = [UInt64](repeating: 0, count: TimeBuckets.count)
     var nanoseconds: UInt64 = 0
+    /// Without waiting.
+    var localNanoseconds: UInt64 = 0
 
     var count: UInt64 { buckets.reduce(0, &+) }
 
     mutating func add(_ other: RequestTimes) {
         for index in buckets.indices { buckets[index] &+= other.buckets[index] }
         nanoseconds &+= other.nanoseconds
+        localNanoseconds &+= other.localNanoseconds
     }
 }
 

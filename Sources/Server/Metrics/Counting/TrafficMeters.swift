@@ -1,15 +1,19 @@
 internal import Synchronization
 
-/// Records and bytes that went through.
+/// Records, bytes and requests that went through. A request counts once for each partition that it names.
 struct Traffic: Sendable, Equatable {
-    var messagesIn: UInt64 = 0
-    var bytesIn: UInt64 = 0
-    var bytesOut: UInt64 = 0
+    enum Kind: Int, CaseIterable {
+        case messagesIn, bytesIn, bytesOut, produces, failedProduces, fetches, failedFetches
+    }
 
-    static func += (left: inout Traffic, right: Traffic) {
-        left.messagesIn &+= right.messagesIn
-        left.bytesIn &+= right.bytesIn
-        left.bytesOut &+= right.bytesOut
+    private var counts = [UInt64](repeating: 0, count: Kind.allCases.count)
+
+    subscript(kind: Kind) -> UInt64 { counts[kind.rawValue] }
+
+    mutating func add(_ meter: PartitionMeter) { add(meter.own, from: 0) }
+
+    fileprivate mutating func add(_ counters: CounterBank, from start: Int) {
+        for index in counts.indices { counts[index] &+= counters[start + index] }
     }
 }
 
@@ -18,18 +22,14 @@ struct Traffic: Sendable, Equatable {
 /// Partitions are spread over a few cache lines, so that loops seldom write to the same one.
 final class TrafficTotals: Sendable {
     private static let lines = 16
-    /// Counters a line; three are used.
+    /// Counters a line; the first ones are used.
     private static let width = 16
     private let counters = CounterBank(count: lines * width)
     private let meters = Atomic<Int>(0)
 
     var now: Traffic {
         var sum = Traffic()
-        for start in stride(from: 0, to: counters.count, by: Self.width) {
-            sum += Traffic(
-                messagesIn: counters[start], bytesIn: counters[start + 1],
-                bytesOut: counters[start + 2])
-        }
+        for line in 0..<Self.lines { sum.add(counters, from: line * Self.width) }
         return sum
     }
 
@@ -45,31 +45,15 @@ final class PartitionMeter: Sendable {
     private let totals: CounterBank
     /// Where its line begins in `totals`.
     private let start: Int
-    private let messagesIn = Atomic<UInt64>(0)
-    private let bytesIn = Atomic<UInt64>(0)
-    private let bytesOut = Atomic<UInt64>(0)
+    fileprivate let own = CounterBank(count: Traffic.Kind.allCases.count)
 
     fileprivate init(totals: CounterBank, start: Int) {
         self.totals = totals
         self.start = start
     }
 
-    var now: Traffic {
-        Traffic(
-            messagesIn: messagesIn.load(ordering: .relaxed),
-            bytesIn: bytesIn.load(ordering: .relaxed), bytesOut: bytesOut.load(ordering: .relaxed))
-    }
-
-    func appended(messages: Int64, bytes: Int) {
-        let (messages, bytes) = (UInt64(max(messages, 0)), UInt64(bytes))
-        messagesIn.wrappingAdd(messages, ordering: .relaxed)
-        bytesIn.wrappingAdd(bytes, ordering: .relaxed)
-        totals.add(messages, to: start)
-        totals.add(bytes, to: start + 1)
-    }
-
-    func sent(bytes: Int) {
-        bytesOut.wrappingAdd(UInt64(bytes), ordering: .relaxed)
-        totals.add(UInt64(bytes), to: start + 2)
+    func count(_ kind: Traffic.Kind, _ amount: Int = 1) {
+        own.add(UInt64(clamping: amount), to: kind.rawValue)
+        totals.add(UInt64(clamping: amount), to: start + kind.rawValue)
     }
 }

@@ -58,6 +58,16 @@ final class ControllerScrape: MetricsSource {
             family("globaltopiccount", "Topics of the cluster.", image.topics.count),
             family("globalpartitioncount", "Partitions of the cluster.", count),
             family("offlinepartitionscount", "Partitions that nobody leads.", leaderless),
+            member.controller.uncleanElectionFamily,
         ]
+    }
+}
+
+extension ControllerDriver {
+    var uncleanElectionFamily: MetricFamily {
+        MetricFamily(
+            "kafka_controller_controllerstats_uncleanleaderelections_total", .counter,
+            "Leaders that this controller elected though they were out of sync.",
+            .count(uncleanElections))
     }
 }

@@ -20,7 +20,34 @@ extension ScrapeSource {
                 "lag", "Offsets between what the group has committed and the high watermark.",
                 survey.rows
             ) { $0.lag },
+            sums("current_offset_sum", "The committed offsets of a topic, added up.", survey.rows) {
+                $0.committed.rawValue
+            },
+            sums("lag_sum", "The lag in a topic, added up.", survey.rows) { $0.lag },
         ]
+    }
+
+    /// No sum is shown of which a part is unknown.
+    private func sums(
+        _ name: String, _ help: String, _ rows: [GroupSurvey.Row],
+        _ value: (GroupSurvey.Row) -> Int64?
+    ) -> MetricFamily {
+        var sums: [(group: String, topic: String, value: Int64?)] = []
+        for row in rows {
+            let isSame = sums.last?.group == row.group && sums.last?.topic == row.partition.topic
+            let before = isSame ? sums.removeLast().value : 0
+            sums.append(
+                (
+                    row.group, row.partition.topic,
+                    before.flatMap { sum in value(row).map { sum &+ $0 } }
+                ))
+        }
+        return MetricFamily("kafka_consumergroup_\(name)", .gauge, help, sums) { sum, writer in
+            writer.label("consumergroup", sum.group)
+            writer.label("topic", sum.topic)
+        } value: { sum in
+            sum.value.map { .count($0) }
+        }
     }
 
     private func positions(

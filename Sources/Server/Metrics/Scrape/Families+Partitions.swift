@@ -10,6 +10,9 @@ extension ScrapeSource {
         func controller(_ name: String, _ help: String, _ count: Int) -> MetricFamily {
             MetricFamily("kafka_controller_kafkacontroller_\(name)", .gauge, help, .count(count))
         }
+        let free = storage.directories.map {
+            (path: $0.path, bytes: try? storage.world.files.capacity($0.path).free)
+        }
         return [
             controller(
                 "activecontrollercount", "1 while this node's controller decides.",
@@ -49,6 +52,15 @@ extension ScrapeSource {
                 "apus_log_repaired_places_total", .counter,
                 "Damaged places that were written anew from another replica.",
                 .integer(meters.damage.repairedCount)),
+            MetricFamily(
+                "apus_log_directory_free_bytes", .gauge,
+                "Free bytes on the disk of a log directory.", free
+            ) { directory, writer in
+                writer.label("directory", directory.path)
+            } value: { directory in
+                directory.bytes.map { .count($0) }
+            },
+            self.controller.uncleanElectionFamily,
         ]
     }
 
@@ -57,19 +69,25 @@ extension ScrapeSource {
         let total = meters.traffic.now
         let topics = partitions.topics
         func family(
-            _ name: String, _ help: String, _ value: @escaping @Sendable (Traffic) -> UInt64
+            _ name: String, _ help: String, _ kind: Traffic.Kind
         ) -> MetricFamily {
             let name = "kafka_server_brokertopicmetrics_\(name)_total"
             return MetricFamily(name, .counter, help, rowCount: topics.count + 1) { row, writer in
                 writer.name(name)
                 if row > 0 { writer.label("topic", topics[row - 1].name) }
-                writer.value(.integer(value(row > 0 ? topics[row - 1].traffic : total)))
+                writer.value(.integer((row > 0 ? topics[row - 1].traffic : total)[kind]))
             }
         }
         return [
-            family("messagesin", "Records appended.") { $0.messagesIn },
-            family("bytesin", "Bytes of record batches appended.") { $0.bytesIn },
-            family("bytesout", "Bytes of record batches sent to consumers.") { $0.bytesOut },
+            family("messagesin", "Records appended.", .messagesIn),
+            family("bytesin", "Bytes of record batches appended.", .bytesIn),
+            family("bytesout", "Bytes of record batches sent to consumers.", .bytesOut),
+            family("totalproducerequests", "Partitions that producers wrote to.", .produces),
+            family(
+                "failedproducerequests", "Those of them that refused the batch.", .failedProduces),
+            family("totalfetchrequests", "Partitions that were read for a fetch.", .fetches),
+            family(
+                "failedfetchrequests", "Those of them that answered with an error.", .failedFetches),
         ]
     }
 
@@ -78,12 +96,7 @@ extension ScrapeSource {
             _ name: String, _ help: String,
             _ value: @escaping @Sendable (PartitionSurvey.Row) -> MetricValue
         ) -> MetricFamily {
-            MetricFamily("kafka_log_log_\(name)", .gauge, help, partitions.rows) { row, writer in
-                writer.label("topic", row.topic)
-                writer.label("partition", String(row.index))
-            } value: { row in
-                value(row)
-            }
+            MetricFamily("kafka_log_log_\(name)", help, partitions: partitions.rows, value)
         }
         return [
             family("logstartoffset", "The first offset that can be read.") {
@@ -95,5 +108,20 @@ extension ScrapeSource {
             family("numlogsegments", "Segments of the log.") { .count($0.extent.segmentCount) },
             family("size", "Bytes of record batches on disk.") { .count($0.extent.sizeInBytes) },
         ]
+    }
+}
+
+extension MetricFamily {
+    /// A gauge for each partition.
+    init(
+        _ name: String, _ help: String, partitions: [PartitionSurvey.Row],
+        _ value: @escaping @Sendable (PartitionSurvey.Row) -> MetricValue
+    ) {
+        self.init(name, .gauge, help, partitions) { row, writer in
+            writer.label("topic", row.topic)
+            writer.label("partition", String(row.index))
+        } value: { row in
+            value(row)
+        }
     }
 }

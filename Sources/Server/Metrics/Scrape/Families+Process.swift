@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The process, under the names that all of Prometheus' own clients use.
 extension MetricsSource {
     /// None where the system does not tell.
@@ -22,6 +24,18 @@ extension MetricsSource {
             MetricFamily(
                 "process_max_fds", .gauge, "Files and sockets that may be open.",
                 .count(usage.descriptorLimit)),
+            MetricFamily(
+                "kafka_server_kafkaserver_linux_disk_read_bytes", .gauge,
+                "Bytes read from disks so far.", .integer(usage.readBytes)),
+            MetricFamily(
+                "kafka_server_kafkaserver_linux_disk_write_bytes", .gauge,
+                "Bytes written to disks so far.", .integer(usage.writtenBytes)),
+            MetricFamily("apus_build_info", .gauge, "1, with the release.", [Release.version]) {
+                version, writer in
+                writer.label("version", version)
+            } value: { _ in
+                .count(1)
+            },
         ] + (start.map { [$0] } ?? [])
     }
 }

@@ -17,6 +17,7 @@ extension ScrapeSource {
             if sum.count > 0 { times.append((api.name, sum)) }
         }
         let histogram = "kafka_network_requestmetrics_totaltimems"
+        let idle = MetricValue.decimal(meters.idleThousandths(), places: 3)
         let (shown, rows) = (times, times.count)
         return [
             MetricFamily(
@@ -35,6 +36,20 @@ extension ScrapeSource {
             ) { row, writer in
                 Self.write(histogram, request: shown[row].api, shown[row].times, &writer)
             },
+            MetricFamily(
+                "kafka_network_requestmetrics_localtimems_total", .counter,
+                "Milliseconds in handlers, without waiting.", shown
+            ) { entry, writer in
+                writer.label("request", entry.api)
+            } value: { entry in
+                .decimal(entry.times.localNanoseconds, places: 6)
+            },
+            MetricFamily(
+                "kafka_network_socketserver_networkprocessoravgidle_percent", .gauge,
+                "The share of their time in which event loops wait, 0 to 1.", idle),
+            MetricFamily(
+                "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", .gauge,
+                "The same: event loops run the handlers.", idle),
             errorFamily(),
         ]
     }

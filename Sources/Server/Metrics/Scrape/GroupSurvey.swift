@@ -30,7 +30,7 @@ struct GroupSurvey: Sendable {
             for position in overviews[shard].positions(of: group.id) {
                 let mark = partitions.highWatermark(position.partition)
                 // A topic that was deleted and made again may end below what was committed.
-                let lag = mark.map { max($0.rawValue - position.committed.rawValue, 0) }
+                let lag = mark.map { max($0.rawValue - max(position.committed.rawValue, 0), 0) }
                 rows.append(
                     Row(
                         group: group.id, partition: position.partition,

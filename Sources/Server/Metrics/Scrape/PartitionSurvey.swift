@@ -8,13 +8,17 @@ internal import LogCore
 struct PartitionSurvey: Sendable {
     struct Row: Sendable {
         let topic: String
-        let index: Int32
+        let image: PartitionImage
         let extent: LogExtent
         let highWatermark: Offset
+        let spareInSync: Int
+
+        var index: Int32 { image.index.rawValue }
     }
 
     struct Topic: Sendable {
         let name: String
+        let partitionCount: Int
         var traffic = Traffic()
     }
 
@@ -42,10 +46,10 @@ struct PartitionSurvey: Sendable {
     init(_ view: ClusterView, node: BrokerID) {
         for topic in view.image.topicsByName {
             let held = view.partitions(of: topic.name)
-            var entry = Topic(name: topic.name)
+            var entry = Topic(name: topic.name, partitionCount: topic.partitions.count)
             for (position, image) in topic.partitions.enumerated() {
                 let partition = position < held.count ? held[position] : nil
-                if let traffic = partition?.meter?.now { entry.traffic += traffic }
+                if let meter = partition?.meter { entry.traffic.add(meter) }
                 count(image, of: topic.name, partition, node)
             }
             topics.append(entry)
@@ -69,7 +73,7 @@ struct PartitionSurvey: Sendable {
         var canServe = true
         if image.replicas.contains(node) {
             replicaCount += 1
-            canServe = addRow(partition, of: topic, image.index.rawValue, isLeader: isLeader)
+            canServe = addRow(partition, of: topic, image, isLeader: isLeader)
             if !canServe { offlineReplicas += 1 }
         }
         if image.leader == .none || isLeader && !canServe { leaderless += 1 }
@@ -77,17 +81,17 @@ struct PartitionSurvey: Sendable {
 
     /// Returns whether the replica can be used.
     private mutating func addRow(
-        _ partition: Partition?, of topic: String, _ index: Int32, isLeader: Bool
+        _ partition: Partition?, of topic: String, _ image: PartitionImage, isLeader: Bool
     ) -> Bool {
         guard let partition else { return false }
         do throws(LogError) {
             let status = try partition.status()
-            if isLeader, status.isUnderMinimum { underMinimum += 1 }
+            if isLeader, status.spareInSync < 0 { underMinimum += 1 }
             rows.append(
                 Row(
-                    topic: topic, index: index, extent: status.extent,
-                    highWatermark: status.highWatermark))
-            marks[topic, default: [:]][index] = status.highWatermark
+                    topic: topic, image: image, extent: status.extent,
+                    highWatermark: status.highWatermark, spareInSync: status.spareInSync))
+            marks[topic, default: [:]][image.index.rawValue] = status.highWatermark
             return true
         } catch .closed {
             // Deleted meanwhile.

@@ -9,6 +9,9 @@ struct ProcessUsage: Sendable, Equatable {
     var startedHundredths: UInt64
     var openDescriptors: Int
     var descriptorLimit: Int
+    /// Bytes from and to disks; 0 where the kernel does not count them.
+    var readBytes: UInt64
+    var writtenBytes: UInt64
 
     /// Linux counts times in hundredths of a second towards programs, whatever it does itself.
     init?(_ files: any FileSystem) {
@@ -31,6 +34,11 @@ struct ProcessUsage: Sendable, Equatable {
         // The listing had one open itself.
         openDescriptors = descriptors.count - 1
         descriptorLimit = files.descriptorLimit
+        let words = (files.systemFile("/proc/self/io") ?? "").split(whereSeparator: \.isWhitespace)
+        func number(after name: String) -> UInt64 {
+            words.drop { $0 != name }.dropFirst().first.flatMap { UInt64($0) } ?? 0
+        }
+        (readBytes, writtenBytes) = (number(after: "read_bytes:"), number(after: "write_bytes:"))
     }
 
     /// Milliseconds since 1970 at which the machine started, as far as `now` is right.

@@ -55,10 +55,12 @@ final class ScrapeSource: MetricsSource {
         let view = view.now
         let partitions = PartitionSurvey(view, node: node)
         let groups = GroupSurvey(overviews, partitions)
-        return stateFamilies(partitions) + brokerFamilies(view.image) + quorumFamilies(quorum)
-            + requestFamilies() + connectionFamilies() + trafficFamilies(partitions)
-            + logFamilies(partitions)
-            + groupFamilies(groups) + transactionFamilies(transactions)
-            + processFamilies(ProcessUsage(world.files))
+        let all = [
+            stateFamilies(partitions), brokerFamilies(view.image), quorumFamilies(quorum),
+            requestFamilies(), connectionFamilies(), trafficFamilies(partitions),
+            logFamilies(partitions), topicFamilies(partitions, view.image), groupFamilies(groups),
+            transactionFamilies(transactions), processFamilies(ProcessUsage(world.files)),
+        ]
+        return all.flatMap { $0 }
     }
 }

@@ -59,7 +59,7 @@ final class DamageWatch: @unchecked Sendable {
     private var timer: TimerToken?
 
     init(
-        _ configuration: BrokerConfiguration, view: CurrentView, network: any Network, world: World,
+        _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
         meter: DamageMeter?
     ) {
         settings = configuration.replicas

@@ -14,7 +14,7 @@ struct ReplicaReader {
     /// By whose name brokers know each other's addresses.
     let listener: String
     let view: CurrentView
-    let network: any Network
+    let network: PeerNetwork
     let loop: any EventLoop
 
     /// Calls `answer` once, on the loop, with whole batches from the one that holds `offset` on, and maybe a

@@ -77,7 +77,7 @@ package struct BrokerConfiguration: Sendable {
     package let topicDefaults: TopicConfiguration
 
     init(layers: ConfigurationLayers, addresses: BrokerAddresses) {
-        let values = ConfigurationValues { layers.value($0) }
+        let values = layers.values
         self.layers = layers
         self.addresses = addresses
 
@@ -169,19 +169,15 @@ package struct BrokerConfiguration: Sendable {
     package var metricsListener: Listener? { addresses.metricsListener }
     package var interBrokerListenerName: String { addresses.interBrokerListenerName }
 
-    /// How clients of a listener speak.
-    func securityProtocol(of listener: Listener) -> SecurityProtocol {
-        addresses.protocols[listener.name] ?? .plaintext
-    }
-    var securityValues: ConfigurationValues { ConfigurationValues { layers.value($0) } }
-
     /// nil: everybody may do everything.
     var accessPolicy: AccessPolicy? {
-        let values = securityValues
+        let values = layers.values
         if values.string("authorizer.class.name").isEmpty { return nil }
         var policy = AccessPolicy()
         policy.superUsers = Set(
-            values.string("super.users").split(separator: ";").compactMap { Principal($0) })
+            values.string("super.users").split(separator: ";").compactMap {
+                Principal(ConfigurationText.trim(String($0)))
+            })
         policy.allowsWithoutRules = values.bool("allow.everyone.if.no.acl.found")
         return policy
     }
@@ -265,6 +261,13 @@ extension CoordinatorTopic {
     }
 }
 
+/// A listener of other nodes.
+struct PeerListener: Sendable {
+    let name: String
+    /// The setting that says by which mechanism nodes log in there.
+    let mechanismKey: String
+}
+
 /// The settings that name addresses, taken apart.
 struct BrokerAddresses: Sendable {
     var listeners: [Listener] = []
@@ -273,10 +276,17 @@ struct BrokerAddresses: Sendable {
     var advertisedListeners: [Listener] = []
     var advertisedControllerListeners: [Listener] = []
     var metricsListener: Listener?
+    var console: Listener?
     var interBrokerListenerName = ""
     var connectionLimits: [String: Int] = [:]
     /// By the names of listeners.
     var protocols: [String: SecurityProtocol] = [:]
+    /// The listeners of other nodes that this one connects to.
+    var peerListeners: [PeerListener] = []
+
+    func securityProtocol(of listener: String) -> SecurityProtocol {
+        protocols[listener] ?? .plaintext
+    }
 
     /// Whether another node would reach this controller at the address, as far as the settings tell.
     func isOwnController(_ endpoint: Endpoint) -> Bool {
@@ -288,5 +298,5 @@ struct BrokerAddresses: Sendable {
         }
     }
 
-    private static let loopback: Set<String> = ["localhost", "127.0.0.1", "::1"]
+    static let loopback: Set<String> = ["localhost", "127.0.0.1", "::1"]
 }

@@ -5,7 +5,8 @@ extension ConfigurationKey {
             "group.initial.rebalance.delay.ms", .int, default: "3000", limit: .atLeast(0), .medium,
             """
             Milliseconds that an empty group waits for more members before its first rebalance, \
-            and again while they keep coming. 0 makes a lone consumer start at once.
+            and again while they keep coming. 0 makes a lone consumer start at once, and is what \
+            brokerd takes when it is started without a file.
             """),
         .init(
             "group.min.session.timeout.ms", .int, default: "6000", limit: .atLeast(1), .medium,

@@ -24,7 +24,8 @@ extension ConfigurationKey {
             "inter.broker.listener.name", .string, default: nil, .medium,
             "The listener brokers use among themselves; PLAINTEXT, or the first one, if not set."),
         .init(
-            "security.inter.broker.protocol", .string, default: nil, limit: .oneOf(["PLAINTEXT"]),
+            "security.inter.broker.protocol", .string, default: nil,
+            limit: .oneOf(SecurityProtocol.allCases.map(\.name)),
             .medium,
             "An older way to say inter.broker.listener.name; not both."),
         .init(
@@ -59,6 +60,10 @@ extension ConfigurationKey {
             listener of their own (inter.broker.listener.name), theirs are counted, and not refused for it.
             """),
         .init(
+            "max.connection.creation.rate", .int, default: "2147483647", limit: .atLeast(0),
+            .medium, update: .clusterWide,
+            "New connections a second. Those beyond it wait to be accepted."),
+        .init(
             "max.connections.per.ip", .int, default: "2147483647", limit: .atLeast(0), .medium,
             update: .clusterWide,
             "Connections held at once from one address; 0 only beside overrides."),
@@ -80,10 +85,24 @@ extension ConfigurationKey {
             may be longer than three sixteenths of it. Apus' own setting: Kafka has none like it.
             """),
         .init(
+            "console.listener", .string, default: nil, .medium,
+            """
+            Where the console is, as host:port or https://host:port. Started without a file, and with one listener PLAINTEXT on a port other \
+            than 0, brokerd takes 127.0.0.1:9080. Empty: none. Apus' own setting.
+            """),
+        .init(
+            "console.write", .boolean, default: "false", .medium,
+            "Whether the console may change things. Apus' own setting."),
+        .init(
+            "console.password", .password, default: nil, .medium,
+            "What the console asks for. With an authorizer, users log in instead. Apus' own setting."
+        ),
+        .init(
             "metrics.listener", .string, default: nil, .medium,
             """
             Where Prometheus finds metrics at /metrics, and others at /healthz whether the broker \
-            serves, as host:port; over HTTP, for whoever can connect. Port 0 takes a free port; \
+            serves, as host:port; over HTTP, for whoever can connect. With https://host:port it speaks TLS, \
+            by the settings ssl.* or listener.name.metrics.ssl.*. Port 0 takes a free port; \
             the log says which. Nothing listens, and nothing is counted, if not set. Apus' own \
             setting: Kafka has none like it.
             """),

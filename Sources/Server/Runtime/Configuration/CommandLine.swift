@@ -18,7 +18,12 @@ enum CommandLineOrigin {
 
 /// Reads the arguments of a daemon, and the file they name.
 package struct DaemonCommandLine: Sendable {
-    package enum Daemon: String, Sendable { case brokerd, controllerd }
+    package enum Daemon: String, Sendable, CustomStringConvertible {
+        case brokerd, controllerd
+
+        /// Without it the name is found by reflection, which is a fifth of a start.
+        package var description: String { rawValue }
+    }
 
     /// A properties file beyond this is no properties file.
     static let fileLimit = 1 << 20
@@ -84,12 +89,30 @@ package struct DaemonCommandLine: Sendable {
     }
 
     /// What counts where nobody says otherwise.
-    private var defaults: [Property] {
-        if daemon == .brokerd { return [] }
-        return [
-            ("process.roles", "controller"), ("controller.listener.names", "CONTROLLER"),
-            ("listeners", "CONTROLLER://127.0.0.1:9093"), ("log.dir", "./apus-controller"),
-        ].map { Property(key: $0.0, value: $0.1, origin: "\(daemon)") }
+    private func defaults(hasFile: Bool, given: [Property]) -> [Property] {
+        var settings: [(String, String)] =
+            switch daemon {
+            case .controllerd:
+                [
+                    ("process.roles", "controller"), ("controller.listener.names", "CONTROLLER"),
+                    ("listeners", "CONTROLLER://127.0.0.1:9093"), ("log.dir", "./apus-controller"),
+                ]
+            // Who starts without a file is trying something out, and does not want to wait.
+            case .brokerd: hasFile ? [] : [("group.initial.rebalance.delay.ms", "0")]
+            }
+        // The console is no way around a login. Who asks for port 0 wants no fixed port at all.
+        let isOpenBroker = given.allSatisfy { setting in
+            guard setting.key == "listeners" else {
+                return setting.key != "listener.security.protocol.map"
+            }
+            guard case .value(let listener) = Listener.parse(setting.value) else { return false }
+            return listener.name == "PLAINTEXT" && listener.port != 0
+                && !setting.value.contains(",")
+        }
+        if daemon == .brokerd, !hasFile, isOpenBroker {
+            settings.append(("console.listener", "127.0.0.1:9080"))
+        }
+        return settings.map { Property(key: $0.0, value: $0.1, origin: "\(daemon)") }
     }
 
     private func load(
@@ -124,7 +147,9 @@ package struct DaemonCommandLine: Sendable {
                 return .fail(problems.map { "\(daemon): \($0)" })
             }
             let loaded = try ConfigurationLoader.load(
-                defaults.filter { !names.contains($0.key) } + given, hostName: hostName)
+                defaults(hasFile: path != nil, given: given).filter { !names.contains($0.key) }
+                    + given,
+                hostName: hostName)
             if problems.isEmpty { return .run(loaded.configuration, warnings: loaded.warnings) }
         } catch {
             problems += error.lines

@@ -37,7 +37,10 @@ extension BrokerConfiguration {
     /// Every broker setting, sorted by name, and those of Kafka that were set while the broker runs.
     package var entries: [ConfigurationEntry] {
         let foreign = layers.changedNames.compactMap { KnownKeys.changeable($0) }
-        let keys = ConfigurationKey.brokerKeys.filter { !$0.isInternal } + foreign
+        let ofListeners = Set(layers.changedNames + layers.atStart.keys).compactMap {
+            ConfigurationKey.ofListener($0)
+        }
+        let keys = ConfigurationKey.brokerKeys.filter { !$0.isInternal } + foreign + ofListeners
         return keys.sorted { $0.name < $1.name }.map { key in
             let names = [ConfigurationKey.Synonym(name: key.name, factor: 1)]
             return ConfigurationEntry(

@@ -77,8 +77,10 @@ struct ConfigurationLayers: Sendable {
     }
 
     func value(_ name: String) -> String? {
-        value([ConfigurationKey.Synonym(name: name, factor: 1)])?.text
+        changed(name) ?? atStart[name] ?? ConfigurationKey.broker(name)?.defaultText
     }
+
+    var values: ConfigurationValues { ConfigurationValues { value($0) } }
 }
 
 /// Values by name as the types the server works with.

@@ -4,10 +4,11 @@ extension ConfigurationLoader {
         var addresses = BrokerAddresses()
         let all = listeners("listeners")
         checkDistinct(all)
-        addresses.protocols = protocols(of: all)
 
         let controllers = values.list("controller.listener.names").map { $0.uppercased() }
         let isController = roles.contains(.controller)
+        // A broker has no listener of controllers, and has to know how to speak to theirs.
+        addresses.protocols = protocols(of: all.map(\.name) + (isController ? [] : controllers))
         for name in controllers where isController && !all.contains(where: { $0.name == name }) {
             refuse(
                 "controller.listener.names", "listeners",
@@ -46,10 +47,24 @@ extension ConfigurationLoader {
             return Listener(
                 name: told.name, host: told.isWildcard ? hostName : told.host, port: told.port)
         }
-        addresses.metricsListener = metricsListener(beside: all)
+        addPages(to: &addresses, beside: all)
         addresses.interBrokerListenerName = interBrokerName(addresses.listeners)
         addresses.connectionLimits = connectionLimits()
+        if let name = controllers.first {
+            addresses.peerListeners = peerListeners(
+                controllers: name, brokers: addresses.interBrokerListenerName)
+        }
         return addresses
+    }
+
+    private func peerListeners(controllers: String, brokers: String) -> [PeerListener] {
+        let first = PeerListener(
+            name: controllers, mechanismKey: "sasl.mechanism.controller.protocol")
+        guard roles.contains(.broker) else { return [first] }
+        return [
+            first,
+            PeerListener(name: brokers, mechanismKey: "sasl.mechanism.inter.broker.protocol"),
+        ]
     }
 
     private mutating func listeners(_ key: String) -> [Listener] {
@@ -79,26 +94,46 @@ extension ConfigurationLoader {
         }
     }
 
-    /// The listener for metrics has no name and is not told to clients.
-    private mutating func metricsListener(beside listeners: [Listener]) -> Listener? {
-        let key = "metrics.listener"
+    /// The listeners for metrics and the console, which are not told to clients.
+    private mutating func addPages(
+        to addresses: inout BrokerAddresses, beside listeners: [Listener]
+    ) {
+        let (metrics, console) = ("metrics.listener", "console.listener")
+        addresses.metricsListener = page(metrics, Listener.metricsName, &addresses.protocols)
+        if let listener = addresses.metricsListener, listeners.contains(where: listener.collides) {
+            refuse(
+                metrics, "listeners",
+                because: "\(metrics)=\(values.string(metrics)) has a port that listeners has, too")
+        }
+        addresses.console = page(console, Listener.consoleName, &addresses.protocols)
+        let hasLogin = isSet("console.password") || !values.string("authorizer.class.name").isEmpty
+        if let host = addresses.console?.host, !hasLogin, !BrokerAddresses.loopback.contains(host) {
+            refuse(
+                console,
+                because: "\(console) can be reached from other machines: set console.password")
+        }
+    }
+
+    /// Reads `host:port` or `https://host:port`.
+    private mutating func page(
+        _ key: String, _ name: String, _ protocols: inout [String: SecurityProtocol]
+    ) -> Listener? {
         guard let text = values.optionalText(key) else { return nil }
-        switch Listener.hostAndPort(text) {
+        let scheme = text.hasPrefix("https://") ? "https://" : ""
+        if protocols.updateValue(scheme.isEmpty ? .plaintext : .ssl, forKey: name) != nil {
+            refuse(
+                key, because: "listeners has \(name), which is the name of \(key): choose another")
+        }
+        switch Listener.hostAndPort(String(text.dropFirst(scheme.count))) {
+        case .value(let (host, port)): return Listener(name: name, host: host, port: port)
         case .problem(let problem):
             refuse(key, because: "\(key)=\(text) is not of the form host:port: \(problem)")
             return nil
-        case .value(let (host, port)):
-            let listener = Listener(name: "METRICS", host: host, port: port)
-            if listeners.contains(where: listener.collides) {
-                refuse(
-                    key, "listeners", because: "\(key)=\(text) has a port that listeners has, too")
-            }
-            return listener
         }
     }
 
     /// By the names of listeners.
-    private mutating func protocols(of listeners: [Listener]) -> [String: SecurityProtocol] {
+    private mutating func protocols(of listeners: [String]) -> [String: SecurityProtocol] {
         let key = "listener.security.protocol.map"
         var protocols: [String: String] = [:]
         for entry in values.list(key) {
@@ -123,9 +158,9 @@ extension ConfigurationLoader {
         }
         var found: [String: SecurityProtocol] = [:]
         for listener in listeners {
-            let name = protocols[listener.name]
-            found[listener.name] = name.flatMap { SecurityProtocol(name: $0) }
-            if let name, found[listener.name] == nil {
+            let name = protocols[listener]
+            found[listener] = name.flatMap { SecurityProtocol(name: $0) }
+            if let name, found[listener] == nil {
                 refuse(
                     key, "listeners",
                     because: "\(key): there is no protocol \(name): one of "
@@ -133,8 +168,8 @@ extension ConfigurationLoader {
             } else if name == nil {
                 refuse(
                     "listeners", key,
-                    because: "listeners: \(key) has no protocol for \(listener.name);"
-                        + " add \(listener.name):PLAINTEXT")
+                    because: "listeners: \(key) has no protocol for \(listener);"
+                        + " add \(listener):PLAINTEXT")
             }
         }
         return found
@@ -183,13 +218,14 @@ extension ConfigurationLoader {
     private mutating func interBrokerName(_ listeners: [Listener]) -> String {
         let key = "inter.broker.listener.name"
         let names = listeners.map(\.name)
-        guard let name = values.optionalText(key)?.uppercased() else {
+        let older = values.optionalText("security.inter.broker.protocol")
+        guard let name = values.optionalText(key)?.uppercased() ?? older else {
             return names.contains("PLAINTEXT") ? "PLAINTEXT" : names.first ?? "PLAINTEXT"
         }
-        if isSet("security.inter.broker.protocol") {
+        if isSet(key), older != nil {
             refuse(key, because: "\(key) and security.inter.broker.protocol say the same: set one")
         }
-        if !names.contains(name) {
+        if roles.contains(.broker), !names.contains(name) {
             refuse(
                 key, "listeners", "controller.listener.names",
                 because: "\(key)=\(name) is none of the listeners for brokers:"

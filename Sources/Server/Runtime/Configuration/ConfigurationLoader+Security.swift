@@ -4,37 +4,26 @@ internal import ApusSecurity
 extension ConfigurationLoader {
     /// Each listener has what its protocol needs, and nodes can reach each other.
     mutating func checkSecurity(_ addresses: BrokerAddresses) {
-        checkListenerNames(addresses.listeners + addresses.controllerListeners)
-        let clients = addresses.listeners.compactMap { listener in
-            addresses.protocols[listener.name].map { (listener, $0) }
-        }
-        for (listener, kind) in clients {
+        let listeners =
+            addresses.listeners + addresses.controllerListeners
+            + [addresses.metricsListener, addresses.console].compactMap { $0 }
+        checkListenerNames(listeners.map(\.name) + addresses.peerListeners.map(\.name))
+        for listener in listeners {
+            let kind = addresses.securityProtocol(of: listener.name)
             if kind.isEncrypted { checkCertificate(of: listener, kind) }
-            if kind.asksForLogin { checkMechanisms(of: listener, kind) }
+            guard kind.asksForLogin else { continue }
+            checkMechanisms(of: listener, kind)
+            if addresses.controllerListeners.contains(where: { $0.name == listener.name }) {
+                checkNoScram(on: listener.name)
+            }
         }
-        for listener in addresses.controllerListeners
-        where addresses.protocols[listener.name] != .plaintext {
-            refuse(
-                "listeners", "listener.security.protocol.map",
-                because:
-                    "listeners: \(listener) is for controllers, which speak PLAINTEXT only for now")
+        for peer in addresses.peerListeners
+        where addresses.securityProtocol(of: peer.name).asksForLogin {
+            checkLogin(at: peer, isOwn: listeners.contains { $0.name == peer.name })
         }
-        let isAlone = addresses.controllerListeners.isEmpty && roles.contains(.controller)
-        if roles.contains(.broker), !isAlone,
-            addresses.protocols[addresses.interBrokerListenerName] != .plaintext
-        {
-            refuse(
-                "inter.broker.listener.name", "listeners",
-                because: "brokers speak PLAINTEXT among themselves for now: name such a listener in"
-                    + " inter.broker.listener.name, on a network of their own")
-        }
-        let key = "authorizer.class.name"
-        if !isAlone, !values.string(key).isEmpty {
-            refuse(
-                key,
-                because:
-                    "\(key): access control is there for a single node only, for now: the nodes of a"
-                    + " cluster cannot show yet who they are")
+        let (user, password) = ("sasl.scram.initial.user", "sasl.scram.initial.password")
+        if isSet(user) != isSet(password) {
+            refuse(user, password, because: "\(user) and \(password) belong together: set both")
         }
         for user in values.string("super.users").split(separator: ";") where Principal(user) == nil
         {
@@ -42,11 +31,47 @@ extension ConfigurationLoader {
         }
     }
 
+    private func mechanisms(of listener: String) -> [String] {
+        ConfigurationText.list(values.text("sasl.enabled.mechanisms", of: listener) ?? "")
+    }
+
+    private static let noScram =
+        "controllers cannot take SCRAM, since votes come before the metadata that holds its passwords."
+        + " Use mutual TLS, or PLAIN over TLS"
+
+    private mutating func checkNoScram(on listener: String) {
+        guard mechanisms(of: listener).contains(where: { ScramMechanism(name: $0) != nil }) else {
+            return
+        }
+        let key =
+            "\(ConfigurationKey.listenerPrefix)\(listener.lowercased()).sasl.enabled.mechanisms"
+        refuse(key, "sasl.enabled.mechanisms", because: "\(Self.noScram): \(key)=PLAIN")
+    }
+
+    /// - Parameter isOwn: this node has that listener, too.
+    private mutating func checkLogin(at peer: PeerListener, isOwn: Bool) {
+        let key = peer.mechanismKey
+        guard let mechanism = values.optionalText(key) else {
+            return refuse(
+                key,
+                because: "nodes log in at listener \(peer.name): name their mechanism in \(key)")
+        }
+        if key == "sasl.mechanism.controller.protocol", ScramMechanism(name: mechanism) != nil {
+            refuse(key, because: "\(Self.noScram): \(key)=PLAIN")
+        } else if isOwn, !mechanisms(of: peer.name).contains(mechanism) {
+            refuse(
+                key,
+                because:
+                    "\(key)=\(mechanism) is not among the sasl.enabled.mechanisms of listener \(peer.name)"
+            )
+        }
+    }
+
     /// A setting for a listener that there is not would leave the one that was meant as it is.
-    private mutating func checkListenerNames(_ listeners: [Listener]) {
+    private mutating func checkListenerNames(_ listeners: [String]) {
         for name in setNames where name.hasPrefix(ConfigurationKey.listenerPrefix) {
             let isMeant = listeners.contains { listener in
-                ConfigurationKey.isSetting(name, of: listener.name)
+                ConfigurationKey.isSetting(name, of: listener)
             }
             if isMeant { continue }
             refuse(
@@ -69,11 +94,21 @@ extension ConfigurationLoader {
 
     private mutating func checkMechanisms(of listener: Listener, _ kind: SecurityProtocol) {
         let key = "sasl.enabled.mechanisms"
-        let mechanisms = ConfigurationText.list(values.text(key, of: listener.name) ?? "")
+        let mechanisms = mechanisms(of: listener.name)
         if mechanisms.isEmpty {
             refuse(
                 key, "listeners",
                 because: "listeners: \(listener) speaks \(kind.name), and \(key) names no mechanism"
+            )
+        }
+        let keys = "sasl.oauthbearer.jwks.endpoint.url"
+        if mechanisms.contains("OAUTHBEARER"),
+            values.text(keys, of: listener.name, for: "OAUTHBEARER") == nil
+        {
+            refuse(
+                keys, key,
+                because:
+                    "OAUTHBEARER on \(listener.name) takes signed tokens only: set \(keys) to the issuer's keys"
             )
         }
         guard mechanisms.contains("PLAIN") else { return }

@@ -1,3 +1,5 @@
+package import ApusPrimitives
+
 /// Everything that is wrong with what a broker was told, a line each.
 package struct ConfigurationProblems: Error, Sendable, Equatable {
     package let lines: [String]
@@ -54,10 +56,7 @@ package struct ConfigurationLoader {
     }
 
     /// Values as they stand so far; wrong ones are left out, so their defaults show.
-    var values: ConfigurationValues {
-        let layers = layers
-        return ConfigurationValues { layers.value($0) }
-    }
+    var values: ConfigurationValues { layers.values }
 
     /// Whether somebody gave the setting a good value.
     func isSet(_ key: String) -> Bool { layers.atStart[key] != nil }
@@ -120,7 +119,8 @@ package struct ConfigurationLoader {
         guard let problem = key.problem(with: property.value) else {
             // An empty value of a setting without default is Kafka's way to leave it unset.
             let isEmpty = ConfigurationText.trim(property.value).isEmpty
-            if !isEmpty || key.defaultText != nil { layers.atStart[key.name] = property.value }
+            let hasDefault = (ConfigurationKey.general(of: key.name) ?? key).defaultText != nil
+            if !isEmpty || hasDefault { layers.atStart[key.name] = property.value }
             return
         }
         wrong.insert(key.name)

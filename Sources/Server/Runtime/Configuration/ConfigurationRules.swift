@@ -23,7 +23,8 @@ package enum ConfigurationRules {
         for (name, value) in overrides.sorted(by: { $0.key < $1.key }) {
             if let problem = validateTopic(name, value) { return problem }
         }
-        let topic = TopicConfiguration(overrides: overrides, broker: broker)
+        let topic = TopicConfiguration(
+            overrides: overrides.filter { $0.key.hasSuffix(".compaction.lag.ms") }, broker: broker)
         let (least, most) = (topic.minCompactionLagMilliseconds, topic.maxCompactionLagMilliseconds)
         if least > most {
             return "min.compaction.lag.ms=\(least) is more than max.compaction.lag.ms=\(most)"
@@ -43,7 +44,9 @@ package enum ConfigurationRules {
             let names = ConfigurationKey.brokerKeys.map(\.name)
             return "\(name) is no broker setting" + didYouMean(name, among: names)
         }
-        if let problem = key.problem(with: value) { return "\(name)=\(value) \(problem)" }
+        if let problem = key.problem(with: value) {
+            return "\(name)\(key.isSensitive ? "" : "=\(value)") \(problem)"
+        }
         return key.update == .readOnly ? readAtStart(name) : nil
     }
 

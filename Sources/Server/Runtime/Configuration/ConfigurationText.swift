@@ -2,6 +2,9 @@
 enum ConfigurationText {
     /// Without the spaces and control characters at both ends, as Java's `String.trim`.
     static func trim(_ text: String) -> String {
+        if let first = text.utf8.first, let last = text.utf8.last, first > 0x20, last > 0x20 {
+            return text
+        }
         let scalars = text.unicodeScalars
         guard let first = scalars.firstIndex(where: { $0.value > 0x20 }),
             let last = scalars.lastIndex(where: { $0.value > 0x20 })
@@ -39,6 +42,11 @@ enum ConfigurationText {
         if digits.count < 2 { digits += "0" }
         let sign = number < 0 ? "-" : ""
         return "\(sign)\(digits.prefix(1)).\(digits.dropFirst())E\(power + point - zeros - 1)"
+    }
+
+    /// The path of `file:/a/b` or `file:///a/b`; nil for another URL.
+    static func path(ofFileURL url: String) -> String? {
+        ["file://", "file:"].first(where: url.hasPrefix).map { String(url.dropFirst($0.count)) }
     }
 
     /// The path of a directory without slashes at its end: one directory, one spelling.

@@ -43,8 +43,7 @@ enum KnownKeys {
     private static let changeablePrefixes = ["remote.log.manager."]
 
     private static let changeable: Set<String> = [
-        "num.io.threads", "num.replica.fetchers", "metric.reporters", "principal.builder.class",
-        "max.connection.creation.rate",
+        "num.io.threads", "num.replica.fetchers", "metric.reporters",
         "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
         "remote.log.index.file.cache.total.size.bytes", "remote.log.reader.threads",
         "replica.alter.log.dirs.io.max.bytes.per.second",
@@ -66,14 +65,17 @@ enum KnownKeys {
         "create.topic.policy.class.name": ("", "policies in Java classes cannot be enforced"),
         "alter.config.policy.class.name": ("", "policies in Java classes cannot be enforced"),
         "ssl.engine.factory.class": ("", "Java classes cannot be run"),
-        "sasl.server.callback.handler.class": ("", "Java classes cannot be run"),
+        "principal.builder.class": (
+            "org.apache.kafka.common.security.authenticator.defaultkafkaprincipalbuilder",
+            "Java classes cannot be run: see ssl.principal.mapping.rules"
+        ),
         "client.quota.callback.class": ("", "quota callbacks in Java classes cannot be run"),
         "remote.log.storage.system.enable": ("false", "tiered storage is not offered"),
         "control.plane.listener.name": ("", "Kafka has it in ZooKeeper mode only"),
     ]
 
     static let acceptedPrefixes: [String] = [
-        "sasl.kerberos.", "sasl.login.", "delegation.token.", "password.encoder.", "rlmm.config.",
+        "delegation.token.", "password.encoder.", "rlmm.config.",
         "rsm.config.", "remote.log.", "group.coordinator.", "group.share.", "group.streams.",
         "share.coordinator.",
     ]
@@ -101,10 +103,10 @@ enum KnownKeys {
         "leader.imbalance.per.broker.percentage", "log.dir.failure.timeout.ms",
         "log.local.retention.bytes", "log.local.retention.ms",
         "log.message.downconversion.enable", "log.message.format.version",
-        "log.message.timestamp.difference.max.ms", "max.connection.creation.rate",
+        "log.message.timestamp.difference.max.ms",
         "metric.reporters", "metrics.num.samples",
         "metrics.recording.level", "metrics.sample.window.ms", "num.io.threads",
-        "num.replica.alter.log.dirs.threads", "num.replica.fetchers", "principal.builder.class",
+        "num.replica.alter.log.dirs.threads", "num.replica.fetchers",
         "producer.purgatory.purge.interval.requests", "queued.max.requests", "quota.window.num",
         "quota.window.size.seconds", "remote.fetch.max.wait.ms",
         "remote.list.offsets.request.timeout.ms",
@@ -116,8 +118,7 @@ enum KnownKeys {
         "request.timeout.ms", "reserved.broker.max.id", "security.providers",
         "server.max.startup.time.ms", "share.fetch.purgatory.purge.interval.requests",
         "socket.connection.setup.timeout.max.ms", "socket.connection.setup.timeout.ms",
-        "sasl.mechanism.controller.protocol", "sasl.mechanism.inter.broker.protocol",
-        "ssl.allow.dn.changes", "ssl.allow.san.changes", "ssl.endpoint.identification.algorithm",
+        "ssl.allow.dn.changes", "ssl.allow.san.changes",
         "ssl.keymanager.algorithm", "ssl.protocol", "ssl.secure.random.implementation",
         "ssl.trustmanager.algorithm", "telemetry.max.bytes",
         "unclean.leader.election.interval.ms", "unstable.api.versions.enable",

@@ -79,3 +79,9 @@ extension Listener {
         isNameByte(byte) || byte == 0x3a || byte == 0x25
     }
 }
+
+extension Listener {
+    /// What `metrics.listener` and `console.listener` are called in the settings of single listeners.
+    static let metricsName = "METRICS"
+    static let consoleName = "CONSOLE"
+}

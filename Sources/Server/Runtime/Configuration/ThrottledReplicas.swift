@@ -2,13 +2,18 @@ internal import ApusPrimitives
 
 /// Replicas whose copying is held to a rate, as a topic's setting lists them.
 package enum ThrottledReplicas: Equatable, Sendable {
-    package struct Replica: Hashable, Sendable {
+    package struct Replica: Comparable, Sendable {
         let partition: Int32
         let broker: Int32
+
+        package static func < (left: Self, right: Self) -> Bool {
+            (left.partition, left.broker) < (right.partition, right.broker)
+        }
     }
 
     case all
-    case some(Set<Replica>)
+    /// Ascending.
+    case some([Replica])
 
     /// Reads `partition:broker` between commas, or `*` alone; nil where something else stands there.
     ///
@@ -19,12 +24,12 @@ package enum ThrottledReplicas: Equatable, Sendable {
             self = .all
             return
         }
-        var replicas: Set<Replica> = []
+        var replicas: [Replica] = []
         var element = Element()
         for byte in text.utf8 {
             if byte == UInt8(ascii: ",") {
                 guard let replica = element.replica else { return nil }
-                replicas.insert(replica)
+                replicas.append(replica)
                 element = Element()
             } else if !element.take(byte) {
                 return nil
@@ -35,8 +40,8 @@ package enum ThrottledReplicas: Equatable, Sendable {
             return
         }
         guard let last = element.replica else { return nil }
-        replicas.insert(last)
-        self = .some(replicas)
+        replicas.append(last)
+        self = .some(replicas.sorted())
     }
 
     /// `partition:broker`, as far as it is read.
@@ -73,12 +78,14 @@ package enum ThrottledReplicas: Equatable, Sendable {
     }
 
     func contains(_ partition: PartitionIndex, on broker: BrokerID) -> Bool {
-        switch self {
-        case .all: true
-        // Most topics have none.
-        case .some(let replicas) where replicas.isEmpty: false
-        case .some(let replicas):
-            replicas.contains(Replica(partition: partition.rawValue, broker: broker.rawValue))
+        guard case .some(let replicas) = self else { return true }
+        let wanted = Replica(partition: partition.rawValue, broker: broker.rawValue)
+        var rest = replicas[...]
+        while !rest.isEmpty {
+            let middle = rest.startIndex + rest.count / 2
+            if rest[middle] == wanted { return true }
+            rest = rest[middle] < wanted ? rest[(middle + 1)...] : rest[..<middle]
         }
+        return false
     }
 }

@@ -1,0 +1,47 @@
+package import ApusPrimitives
+
+extension TLSSettings.Store {
+    /// Reads a file. Blocks.
+    package init(at path: String, password: String? = nil, _ files: any FileSystem)
+        throws(TLSUnavailable)
+    {
+        let content: Bytes
+        do {
+            // Opening a pipe would wait for ever.
+            if let kind = try files.attributes(path)?.kind, kind != .file {
+                throw TLSUnavailable("\(path) is not a file")
+            }
+            content = try files.readAll(path, limit: 16 << 20)
+            if content.isEmpty { throw TLSUnavailable("\(path) is empty") }
+        } catch { throw TLSUnavailable("\(error); name a PEM or PKCS#12 file") }
+        self.init(content: content, password: password)
+        if isJavaKeyStore {
+            throw TLSUnavailable(
+                "\(path) is a store in Java's own form; make another one of it: keytool -importkeystore"
+                    + " -srckeystore \(path) -destkeystore \(path).p12 -deststoretype PKCS12")
+        }
+    }
+}
+
+extension TLSSettings {
+    /// Takes over `ssl.enabled.protocols` and `ssl.cipher.suites`. Where suites are named, a version without one is not spoken.
+    package mutating func limit(toVersions named: String?, suites all: String?)
+        throws(TLSUnavailable)
+    {
+        func list(_ text: String) -> [Substring] { text.split { ",: ".contains($0) } }
+        let (named, all) = (list(named ?? "TLSv1.2,TLSv1.3"), list(all ?? ""))
+        let byIsNew = Dictionary(grouping: all) {
+            $0.hasPrefix("TLS_AES") || $0.hasPrefix("TLS_CHACHA")
+        }
+        ciphers = byIsNew[false]?.joined(separator: ":")
+        suites = byIsNew[true]?.joined(separator: ":")
+        let hasOld = named.contains("TLSv1.2") && (all.isEmpty || ciphers != nil)
+        let hasNew = named.contains("TLSv1.3") && (all.isEmpty || suites != nil)
+        guard hasOld || hasNew else {
+            throw TLSUnavailable(
+                "ssl.enabled.protocols and ssl.cipher.suites leave no version of TLS: TLSv1.2 or TLSv1.3 expected"
+            )
+        }
+        versions = (hasOld ? .tls12 : .tls13)...(hasNew ? .tls13 : .tls12)
+    }
+}

@@ -1,0 +1,113 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import Synchronization
+
+/// The TLS of a node's listeners, and of its connections to other nodes. It follows the stores that the settings
+/// name: a new certificate counts for the connections after it. One that cannot be used leaves the old one in place.
+final class Certificates: Sendable {
+    /// One end of the connections of a listener.
+    struct Side: Equatable, Sendable {
+        let listener: String
+        let isServer: Bool
+    }
+
+    private final class Loaded: Sendable {
+        let side: Side
+        let context: TLSContext
+        /// The settings in use, and why later ones were refused.
+        let last: Mutex<(settings: TLSSettings, problem: String?)>
+
+        init(_ side: Side, _ settings: TLSSettings) throws {
+            self.side = side
+            context = try TLSContext(settings)
+            last = Mutex((settings, nil))
+        }
+    }
+
+    private let all: [Loaded]
+    private let world: World
+
+    init(_ sides: [Side], _ values: ConfigurationValues, _ world: World) throws(StartError) {
+        self.world = world
+        all = try sides.map { (side) throws(StartError) in
+            do { return try Loaded(side, values.tlsSettings(of: side, world.files)) } catch {
+                throw .network("TLS of listener \(side.listener): \(error)")
+            }
+        }
+    }
+
+    var isEmpty: Bool { all.isEmpty }
+
+    /// nil where the listener speaks plain text.
+    func context(of listener: String, isServer: Bool) -> TLSContext? {
+        all.first { $0.side == Side(listener: listener, isServer: isServer) }?.context
+    }
+
+    /// Reads the stores again, and takes over those that have changed. Blocks.
+    func reload(_ values: ConfigurationValues) {
+        for loaded in all {
+            let name =
+                "TLS \(loaded.side.isServer ? "of listener" : "to other nodes' listener") \(loaded.side.listener)"
+            var last = loaded.last.withLock { $0 }
+            do {
+                let settings = try values.tlsSettings(of: loaded.side, world.files)
+                if settings.stores != last.settings.stores {
+                    try loaded.context.reload(settings)
+                    world.log(.info, "\(name) has new certificates")
+                }
+                last = (settings, nil)
+            } catch {
+                if last.problem != "\(error)" {
+                    world.log(.error, "\(name) keeps its old certificates: \(error)")
+                }
+                last.problem = "\(error)"
+            }
+            loaded.last.withLock { [last] in $0 = last }
+        }
+    }
+}
+
+extension TLSSettings {
+    fileprivate var stores: [Bytes?] { [identity?.content, privateKey, trusted?.content] }
+}
+
+extension ConfigurationValues {
+    fileprivate func tlsSettings(of side: Certificates.Side, _ files: any FileSystem) throws
+        -> TLSSettings
+    {
+        func text(_ setting: String) -> String? { self.text(setting, of: side.listener) }
+        func store(_ path: String?, _ inline: String?, _ password: String?) throws -> TLSSettings
+            .Store?
+        {
+            if let inline, !inline.isEmpty {
+                return .init(content: Bytes(inline), password: password)
+            }
+            return try path.map { try .init(at: $0, password: password, files) }
+        }
+        var settings = TLSSettings(isServer: side.isServer)
+        settings.checksHost = text("ssl.endpoint.identification.algorithm") != ""
+        settings.identity = try store(
+            text("ssl.keystore.location"), text("ssl.keystore.certificate.chain"),
+            text("ssl.keystore.password") ?? text("ssl.key.password"))
+        settings.privateKey = text("ssl.keystore.key").map { Bytes($0) }
+        settings.trusted = try store(
+            text("ssl.truststore.location"), text("ssl.truststore.certificates"),
+            text("ssl.truststore.password"))
+        settings.clientCertificate =
+            switch text("ssl.client.auth") {
+            case "required": .required
+            case "requested": .requested
+            default: .none
+            }
+        // Else everybody whom some public authority knows would be let in.
+        if side.isServer, settings.clientCertificate != .none, settings.trusted == nil {
+            throw TLSUnavailable(
+                "ssl.client.auth asks for certificates: name those who sign them in ssl.truststore.location"
+            )
+        }
+        try settings.limit(
+            toVersions: text("ssl.enabled.protocols"), suites: text("ssl.cipher.suites"))
+        return settings
+    }
+
+}

@@ -1,0 +1,189 @@
+internal import ApusCoordination
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSecurity
+internal import Synchronization
+
+/// What a node asks of those who connect, and what it shows to other nodes. Made once, before anything listens.
+final class NodeSecurity: Sendable {
+    /// Between two looks at the files of certificates, keys and tokens.
+    private static let watchMilliseconds: Int64 = 2000
+
+    private let configuration: BrokerConfiguration
+    private let world: World
+    private let peerLog: RateLimitedLog
+    let certificates: Certificates
+    /// Connections that have not shown yet who they are: a flood of clients must not push out nodes.
+    private let strangers: (ofBroker: NewestConnections, ofController: NewestConnections)
+    /// By the names of the listeners that do not speak plain text.
+    private let listeners: [String: ListenerSecurity]
+    /// By the names of the other nodes' listeners that ask for a login.
+    private let logins: [String: NodeLogin]
+
+    /// Reads certificates and keys. Blocks.
+    init(
+        _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
+        memory: MemoryShares? = nil
+    )
+        throws(StartError)
+    {
+        self.configuration = configuration
+        self.world = world
+        peerLog = RateLimitedLog(world.log)
+        strangers = (.init(limit: memory?.strangers ?? 4096), .init(limit: 256))
+        let (values, addresses) = (configuration.layers.values, configuration.addresses)
+        let own = (addresses.listeners + addresses.controllerListeners).map(\.name)
+        let sides =
+            (own + [Listener.metricsName, Listener.consoleName]).map {
+                Certificates.Side(listener: $0, isServer: true)
+            }
+            + addresses.peerListeners.map { Certificates.Side(listener: $0.name, isServer: false) }
+        certificates = try Certificates(
+            sides.filter { addresses.securityProtocol(of: $0.listener).isEncrypted }, values, world)
+        var (listeners, logins) = ([String: ListenerSecurity](), [String: NodeLogin]())
+        for name in own where addresses.securityProtocol(of: name) != .plaintext {
+            do {
+                listeners[name] =
+                    addresses.securityProtocol(of: name).asksForLogin
+                    ? .login(try LoginRules(of: name, values, world, network))
+                    : .certificate(
+                        try PrincipalMapping(
+                            values.text("ssl.principal.mapping.rules", of: name) ?? ""))
+            } catch { throw .network("listener \(name): \(error)") }
+        }
+        for peer in addresses.peerListeners
+        where addresses.securityProtocol(of: peer.name).asksForLogin {
+            do { logins[peer.name] = try NodeLogin(at: peer, values, world.files) } catch {
+                throw .network(
+                    "this node cannot log in at listener \(peer.name) of others: \(error)")
+            }
+        }
+        (self.listeners, self.logins) = (listeners, logins)
+    }
+
+    /// The way to the other brokers.
+    func brokers(over network: any Network) -> PeerNetwork {
+        peers(at: configuration.interBrokerListenerName, network)
+    }
+
+    /// The way to the controllers.
+    func controllers(over network: any Network) -> PeerNetwork {
+        peers(at: configuration.quorum.listenerName, network)
+    }
+
+    private func peers(at listener: String, _ network: any Network) -> PeerNetwork {
+        PeerNetwork(
+            sockets: network, tls: certificates.context(of: listener, isServer: false),
+            credentials: logins[listener]?.credentials, random: world.random, log: peerLog)
+    }
+
+    /// What takes the frames of a new connection: the router, or before it a session that finds out who that is.
+    ///
+    /// - Parameter users: where the credentials of SCRAM are; nil on listeners of controllers.
+    func handler(of connection: any Connection, _ router: RequestRouter, users: CurrentView? = nil)
+        -> any ConnectionHandler
+    {
+        listeners[connection.listenerName].map {
+            ClientSession(
+                router, $0, users: users,
+                among: users == nil ? strangers.ofController : strangers.ofBroker, on: connection)
+        } ?? router
+    }
+
+    /// Whether that would log in on some listener for clients. Takes milliseconds.
+    func knows(_ user: String, _ password: Secret, users: CurrentView) -> Bool {
+        func logsIn(_ mechanism: String, _ rules: LoginRules) throws(LoginRefused) -> Bool {
+            guard var server = Login(mechanism, rules, users: users) else { return false }
+            var client = try ClientLogin(
+                ClientCredentials(mechanism: mechanism, user: user, password: password),
+                random: world.random)
+            var message = client.first
+            while case .goesOn(let challenge) = try server.take(message, at: world.clock.wall()) {
+                guard case .send(let next) = try client.take(challenge) else { return false }
+                message = next
+            }
+            return true
+        }
+        return configuration.listeners.compactMap { listeners[$0.name]?.login }.contains { rules in
+            !rules.needsCertificate
+                && rules.mechanisms.contains { (try? logsIn($0, rules)) == true }
+        }
+    }
+
+    /// nil where everybody may do everything.
+    ///
+    /// - Parameter image: returns nil until the access rules are loaded.
+    func accessGuard(_ image: @escaping @Sendable () -> MetadataImage?) -> AccessGuard? {
+        configuration.accessPolicy.map {
+            AccessGuard(policy: $0, image: image, audit: RateLimitedLog(world.log))
+        }
+    }
+
+    /// Follows files and settings for as long as the loop runs. Sets no timer where there is nothing to follow.
+    func watch(_ feed: MetadataFeed, on loop: any EventLoop) {
+        let issuers = listeners.values.compactMap { $0.login?.issuer }
+        let tokens = logins.values.compactMap(\.token)
+        if certificates.isEmpty, issuers.isEmpty, tokens.isEmpty { return }
+        let look: @Sendable () -> Void = { [self] in
+            certificates.reload(feed.image.layers(of: configuration).values)
+            for issuer in issuers { issuer.refresh() }
+            for token in tokens {
+                do { try token.reload() } catch {
+                    peerLog.write(.error, at: loop.now, "this node keeps its old token: \(error)")
+                }
+            }
+            watch(feed, on: loop)
+        }
+        loop.execute { [self] in
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.watchMilliseconds)) { [self] in
+                if !world.background.submit(to: .maintenance, look) { watch(feed, on: loop) }
+            }
+        }
+    }
+}
+
+/// What this node logs in with at one listener of the others.
+private struct NodeLogin: Sendable {
+    let credentials: ClientCredentials
+    let token: TokenFile?
+
+    init(at peer: PeerListener, _ values: ConfigurationValues, _ files: any FileSystem) throws {
+        let mechanism = values.optionalText(peer.mechanismKey) ?? ""
+        func text(_ setting: String) -> String {
+            values.text(setting, of: peer.name, for: mechanism) ?? ""
+        }
+        guard mechanism == "OAUTHBEARER" else {
+            credentials = try ClientCredentials(
+                mechanism: mechanism, jaasConfig: text("sasl.jaas.config"))
+            token = nil
+            return
+        }
+        let key = "sasl.oauthbearer.token.endpoint.url"
+        guard let path = ConfigurationText.path(ofFileURL: text(key)) else {
+            throw LoginRefused("set \(key) to file:///PATH, a file that holds a current token")
+        }
+        let token = try TokenFile(path, files)
+        credentials = ClientCredentials { token.current }
+        self.token = token
+    }
+}
+
+/// A token that somebody else renews. Kept in memory, since logins run on event loops.
+private final class TokenFile: Sendable {
+    private let path: String
+    private let files: any FileSystem
+    private let token = Mutex(Secret([]))
+
+    init(_ path: String, _ files: any FileSystem) throws(FileError) {
+        self.path = path
+        self.files = files
+        try reload()
+    }
+
+    var current: Secret { token.withLock { $0 } }
+
+    func reload() throws(FileError) {
+        let text = try files.readAll(path, limit: 64 << 10).text ?? ""
+        token.withLock { $0 = Secret(ConfigurationText.trim(text)) }
+    }
+}

@@ -1,1 +1,0 @@
-../../Server/Runtime/Configuration/PropertiesFile.swift

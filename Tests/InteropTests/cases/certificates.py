@@ -1,0 +1,73 @@
+"""Certificates that change while the broker runs, and the metrics page over TLS."""
+
+import shutil
+
+import wire
+from cases.metrics import get
+from cases.security import BROKER_RESOURCE
+from definitions import API, errors
+from harness import Context, case, require
+from secure import CERTIFICATES, STORES, client_tls
+
+
+def connect(broker) -> wire.Connection:
+    tls = client_tls()
+    tls.check_hostname = False
+    return wire.Connection(broker.address, tls=tls)
+
+
+def shown_name(broker) -> str:
+    with connect(broker) as connection:
+        return dict(connection.socket.getpeercert()["subjectAltName"])["DNS"]
+
+
+@case(
+    "a certificate is exchanged by file and by AlterConfigs; a bad one is not",
+    own_process=True,
+    full_only=True,
+)
+def exchange(context: Context):
+    store = context.folder / "exchanged.pem"
+
+    def install(name):
+        shutil.copy(CERTIFICATES / name, store.with_suffix(".new")).replace(store)
+
+    install("server.pem")
+    settings = {"listeners": "SSL://127.0.0.1:0", "ssl.keystore.location": store}
+    with context.own_broker(settings) as broker, connect(broker) as first:
+        install("expired.pem")
+        require("a line in the log", True, lambda: "keeps its old cert" in broker.log_text())
+        assert shown_name(broker) == "localhost"
+
+        install("elsewhere.pem")
+        require("after the file changed", "elsewhere.example", lambda: shown_name(broker))
+
+        # Over the connection that began with the first certificate.
+        setting = "ssl.keystore.location"
+        change = {"name": f"listener.name.ssl.{setting}", "value": STORES[setting]}
+        resource = {"resourceType": BROKER_RESOURCE, "resourceName": "1", "configs": [change]}
+        response = API("AlterConfigs", 2).ask(first, {"resources": [resource]})
+        assert not errors(response), response
+        require("after AlterConfigs", "localhost", lambda: shown_name(broker))
+
+
+@case("the metrics page speaks TLS, and can demand a certificate", own_process=True)
+def metrics(context: Context):
+    settings = STORES | {
+        "metrics.listener": "https://127.0.0.1:0",
+        "listener.name.metrics.ssl.client.auth": "required",
+    }
+
+    def page(certificate):
+        tls = client_tls()
+        if certificate:
+            tls.load_cert_chain(CERTIFICATES / certificate)
+        try:
+            return get(broker, "/metrics", tls)
+        except OSError as error:
+            return str(error)
+
+    with context.own_broker(settings) as broker:
+        for certificate, may_read in ((None, False), ("stranger.pem", False), ("client.pem", True)):
+            text = page(certificate)
+            assert ("apus_build_info" in text) == may_read, f"with {certificate}: {text[:200]}"

@@ -1,0 +1,90 @@
+# Alert rules for Prometheus: name this file under `rule_files`. They expect one job for each cluster,
+# with all its brokers and controllers. Fit the limit of the lag to your traffic.
+groups:
+  - name: apus
+    rules:
+      - alert: ApusNodeDown
+        expr: (up and on (job, instance) last_over_time(apus_build_info[1d])) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer. Check its process and its log."
+
+      - alert: ApusNoActiveController
+        expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No leader can be elected, and no topic changed. Bring back a majority of the controllers."
+
+      - alert: ApusOfflinePartitions
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions cannot be read or written. Bring back the brokers that hold them."
+
+      - alert: ApusUnderMinISR
+        expr: kafka_server_replicamanager_underminisrpartitioncount > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses acks=all on some partitions. Bring back their followers."
+
+      - alert: ApusUnderReplicated
+        expr: kafka_server_replicamanager_underreplicatedpartitions > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Followers of {{ $labels.instance }} are out of sync. Look for a broker that is down or slow."
+
+      - alert: ApusUncleanElection
+        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica that was out of sync became leader. Check whether records are lost."
+
+      - alert: ApusLogDirectoryOffline
+        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost a log directory. Check the disk, then restart the broker."
+
+      - alert: ApusDamagedRecords
+        expr: increase(apus_log_damaged_places_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in a log. Check the disk, and run apus log verify."
+
+      - alert: ApusDiskFillsUp
+        expr: predict_linear(apus_log_directory_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} will be full in four hours. Lower the retention, or add space."
+
+      - alert: ApusEventLoopsBusy
+        expr: avg_over_time(kafka_network_socketserver_networkprocessoravgidle_percent[5m]) < 0.2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is busy more than 80 % of the time. Move partitions, or set quotas."
+
+      - alert: ApusFileDescriptorsRunOut
+        expr: (process_open_fds / process_max_fds and on (job, instance) apus_build_info) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 90 % of its file descriptors. Raise LimitNOFILE."
+
+      - alert: ApusConsumerLag
+        expr: >-
+          sum by (job, consumergroup, topic) (
+            max by (job, topic, partition) (kafka_topic_partition_current_offset)
+            - on (job, topic, partition) group_right
+            max by (job, consumergroup, topic, partition) (kafka_consumergroup_current_offset)
+          ) > 100000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} is far behind on {{ $labels.topic }}. See apus group describe."
