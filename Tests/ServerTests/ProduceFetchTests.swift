@@ -56,13 +56,13 @@ extension TestClient {
         settings: [(String, String)] = []
     ) throws {
         var request = creation(name, partitions: partitions, replicas: replicas)
-request.topics[0].configs = settings.map { name, value in
+        request.topics[0].configs = settings.map { name, value in
             var config = CreateTopicsRequest.CreatableTopicConfig()
             config.name = name
             config.value = value
             return config
         }
-        
+
         request.timeoutMs = 10_000
         let response = try call(request)
         #expect(response.topics.map(\.errorCode) == [0], "\(response.topics)")
