@@ -37,56 +37,65 @@ public struct LoginModule: Sendable {
 
     /// - Throws: a sentence that holds no secret.
     public init(_ text: String) throws(LoginRefused) {
-        var words = try Self.words(text)[...]
-        guard let name = words.popFirst(), let flag = words.popFirst() else {
-            throw LoginRefused("a login module's class and 'required' are expected")
-        }
+        var parts = try Self.parts(text)[...]
+        guard case .word(let name)? = parts.popFirst(), case .word(let flag)? = parts.popFirst()
+        else { throw LoginRefused("a login module's class and 'required' are expected") }
         guard ["required", "requisite", "sufficient", "optional"].contains(flag.lowercased()) else {
             throw LoginRefused("'required' is expected after the login module's class")
         }
         var options: [String: Secret] = [:]
-        for word in words {
-            guard let equals = word.firstIndex(of: "="), equals > word.startIndex else {
-                throw LoginRefused("options have the form name=\"value\"")
-            }
-            options[String(word[..<equals])] = Secret(String(word[word.index(after: equals)...]))
+        while let part = parts.popFirst() {
+            guard case .word(let key) = part, case .equals? = parts.popFirst(),
+                case .word(let value)? = parts.popFirst()
+            else { throw LoginRefused("options have the form name=\"value\"") }
+            options[key] = Secret(value)
         }
         className = name
         self.options = options
     }
 
-    /// Words between spaces up to the semicolon, without the quotes that may stand around a part of them.
-    private static func words(_ text: String) throws(LoginRefused) -> [String] {
-        var words: [String] = []
-        var word = ""
-        var (isQuoted, isEscaped, hasEnded) = (false, false, false)
-        func isSpace(_ character: Character) -> Bool { character.isWhitespace }
-        for character in text {
-            if hasEnded {
-                if isSpace(character) { continue }
+    private enum Part {
+        case word(String)
+        case equals
+    }
+
+    /// What stands before the semicolon, without spaces, quotes and comments.
+    private static func parts(_ text: String) throws(LoginRefused) -> [Part] {
+        var (parts, rest, hasEnded) = ([Part](), text[...], false)
+        while let character = rest.popFirst() {
+            if character.isWhitespace { continue }
+            if character == "/", rest.first == "/" {
+                rest = rest.drop { !$0.isNewline }
+            } else if character == "/", rest.first == "*" {
+                repeat { rest.removeFirst() } while !rest.isEmpty && !rest.hasPrefix("*/")
+                rest = rest.dropFirst(2)
+            } else if hasEnded {
                 throw LoginRefused("one login module is expected, and nothing after its semicolon")
-            } else if isEscaped {
-                word.append(character)
-                isEscaped = false
-            } else if isQuoted {
-                if character == "\\" {
-                    isEscaped = true
-                } else if character == "\"" {
-                    isQuoted = false
-                } else {
-                    word.append(character)
-                }
-            } else if character == "\"" {
-                isQuoted = true
-            } else if character == ";" || isSpace(character) {
-                if !word.isEmpty { words.append(word) }
-                word = ""
-                hasEnded = character == ";"
+            } else if character == ";" {
+                hasEnded = true
+            } else if character == "=" {
+                parts.append(.equals)
+            } else if character == "\"" || character == "'" {
+                parts.append(.word(try take(from: &rest, upTo: character)))
             } else {
-                word.append(character)
+                let tail = rest.prefix { !$0.isWhitespace && !"=;\"'".contains($0) }
+                parts.append(.word("\(character)\(tail)"))
+                rest = rest[tail.endIndex...]
             }
         }
-        guard hasEnded, !isQuoted else { throw LoginRefused("a semicolon ends a login module") }
-        return words
+        guard hasEnded else { throw LoginRefused("a semicolon ends a login module") }
+        return parts
+    }
+
+    /// The rest of a text whose first quote was read.
+    private static func take(
+        from rest: inout Substring, upTo quote: Character
+    ) throws(LoginRefused) -> String {
+        var text = ""
+        while let character = rest.popFirst() {
+            if character == quote { return text }
+            text.append(character == "\\" ? rest.popFirst() ?? character : character)
+        }
+        throw LoginRefused("a closing quote is missing")
     }
 }

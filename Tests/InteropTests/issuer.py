@@ -21,12 +21,20 @@ def _openssl(*arguments, stdin=b"") -> bytes:
     return subprocess.run(command, input=stdin, capture_output=True, check=True).stdout
 
 
-class _KeyPage(BaseHTTPRequestHandler):
+class _Pages(BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.fetches += 1
+        self._answer({"keys": [self.server.key]})
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self._answer({"access_token": self.server.handed_out})
+
+    def _answer(self, content):
         self.send_response(200)
+        self.send_header("Content-Type", "application/json")
         self.end_headers()
-        self.wfile.write(json.dumps({"keys": [self.server.key]}).encode())
+        self.wfile.write(json.dumps(content).encode())
 
     def log_message(self, *_):
         pass
@@ -36,9 +44,10 @@ class Issuer(HTTPServer):
     """Serves inside a `with`."""
 
     def __init__(self, folder: Path):
-        super().__init__(("127.0.0.1", 0), _KeyPage)
+        super().__init__(("127.0.0.1", 0), _Pages)
         self.key_file = folder / "issuer.pem"
         self.fetches = 0
+        self.handed_out = None
         self.rotate()
 
     @property
@@ -50,6 +59,16 @@ class Issuer(HTTPServer):
             "sasl.oauthbearer.expected.issuer": NAME,
             "sasl.oauthbearer.expected.audience": AUDIENCE,
             "sasl.oauthbearer.clock.skew.seconds": 0,
+        }
+
+    def hand_out(self, token) -> dict:
+        """Settings with which librdkafka fetches this token from here (KIP-768)."""
+        self.handed_out = token
+        return {
+            "sasl.oauthbearer.method": "oidc",
+            "sasl.oauthbearer.client.id": "any",
+            "sasl.oauthbearer.client.secret": "any",
+            "sasl.oauthbearer.token.endpoint.url": f"http://127.0.0.1:{self.server_port}/token",
         }
 
     def rotate(self):

@@ -14,6 +14,19 @@ import Testing
         }
     }
 
+    @Test(
+        "cipher suites may have Java's names",
+        arguments: [
+            ("TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"),
+            ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"),
+            ("TLS_RSA_WITH_AES_128_CBC_SHA", "AES128-SHA"), ("AES128-SHA", "AES128-SHA"),
+        ])
+    func cipherNames(given: String, expected: String) throws {
+        var settings = TLSSettings(isServer: true)
+        try settings.limit(toVersions: nil, suites: "TLS_AES_128_GCM_SHA256,\(given)")
+        #expect(settings.ciphers == expected && settings.suites == "TLS_AES_128_GCM_SHA256")
+    }
+
     @Test("a PKCS#12 store serves as well as PEM")
     func pkcs12() throws {
         let pair = try TLSPair(server: "server.p12", password: "store")

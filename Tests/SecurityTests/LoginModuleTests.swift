@@ -17,6 +17,19 @@ import Testing
     }
 
     @Test(
+        "single quotes, spaces around the equals sign and comments are read as Kafka reads them",
+        arguments: [
+            "user_alice='a=//b';", "user_alice = \"a=//b\";",
+            "/* user_bob=\"his\" */ user_alice='a=//b'; // the end",
+            "//user_bob=\"his\"\n user_alice='a=//b';",
+        ])
+    func spellings(options: String) throws {
+        let module = try LoginModule("Module required \(options)")
+        #expect(module.password(of: "alice")?.matches(Secret("a=//b")) == true)
+        #expect(module.password(of: "bob") == nil)
+    }
+
+    @Test(
         "what is wrong is said without the secrets",
         arguments: [
             "", "Module", "Module required", "Module maybe;", "Module required password;",

@@ -70,6 +70,55 @@ import Testing
         try eventually { try alice.call(one).topics.first?.errorCode == 0 }
     }
 
+    @Test(
+        "of several missing topics, those are made that may be",
+        arguments: [Int16(0), 12])
+    func partialCreation(version: Int16) throws {
+        func codes(_ names: String...) throws -> [String: Int16] {
+            var request = MetadataRequest()
+            request.topics = names.map { name in
+                var topic = MetadataRequest.MetadataRequestTopic()
+                topic.name = name
+                return topic
+            }
+            let topics = try alice.call(request, version: version).topics
+            return Dictionary(uniqueKeysWithValues: topics.map { ($0.name ?? "", $0.errorCode) })
+        }
+        try fixture.allow("alice", .describe, "new", pattern: 4)
+        try fixture.allow("alice", .create, "new1")
+        let unknown = ErrorCode.unknownTopicOrPartition.rawValue
+        let expected: [String: Int16] = ["new1": 0, "new2": unknown, "other": notAllowed]
+        #expect(try codes("new1", "new2", "other") == expected)
+        #expect(try codes("other") == ["other": notAllowed])
+    }
+
+    @Test(
+        "an unknown id beside a name deletes nothing, and Delete on the cluster counts for topics")
+    func deletion() throws {
+        func code(_ id: UUID128) throws -> Int16? {
+            var topic = DeleteTopicsRequest.DeleteTopicState()
+            (topic.name, topic.topicId) = ("orders", id)
+            var request = DeleteTopicsRequest()
+            (request.topics, request.timeoutMs) = ([topic], 30_000)
+            return try alice.call(request, version: 6).responses.first?.errorCode
+        }
+        #expect(try code(UUID128(high: 7, low: 7)) == ErrorCode.invalidRequest.rawValue)
+        #expect(try code(.zero) == notAllowed)
+        try fixture.allow("alice", .delete, type: 4, "kafka-cluster")
+        #expect(try code(.zero) == 0)
+    }
+
+    @Test("only who may describe the cluster hears what else he may do with it")
+    func clusterOperations() throws {
+        var request = DescribeClusterRequest()
+        request.includeClusterAuthorizedOperations = true
+        try fixture.allow("alice", .create, type: 4, "kafka-cluster")
+        #expect(try alice.call(request).clusterAuthorizedOperations == 0)
+        try fixture.allow("alice", .describe, type: 4, "kafka-cluster")
+        let createAndDescribe: Int32 = 1 << 5 | 1 << 8
+        #expect(try alice.call(request).clusterAuthorizedOperations == createAndDescribe)
+    }
+
     @Test("groups and the cluster itself have rules of their own")
     func others() throws {
         var heartbeat = HeartbeatRequest()

@@ -12,7 +12,7 @@ final class SecureFixture {
     /// Kafka's numbers.
     enum Operation: Int8 {
         case read = 3
-        case write, create
+        case write, create, delete
         case describe = 8
     }
     let admin: TestClient

@@ -33,7 +33,7 @@ extension TLSSettings {
         let byIsNew = Dictionary(grouping: all) {
             $0.hasPrefix("TLS_AES") || $0.hasPrefix("TLS_CHACHA")
         }
-        ciphers = byIsNew[false]?.joined(separator: ":")
+        ciphers = byIsNew[false]?.map(Self.openSSLName).joined(separator: ":")
         suites = byIsNew[true]?.joined(separator: ":")
         let hasOld = named.contains("TLSv1.2") && (all.isEmpty || ciphers != nil)
         let hasNew = named.contains("TLSv1.3") && (all.isEmpty || suites != nil)
@@ -43,5 +43,15 @@ extension TLSSettings {
             )
         }
         versions = (hasOld ? .tls12 : .tls13)...(hasNew ? .tls13 : .tls12)
+    }
+
+    /// Kafka's settings name suites of TLS 1.2 as the standard does, which OpenSSL 3.0 cannot read.
+    /// This translates those with AES and ChaCha20.
+    private static func openSSLName(_ suite: Substring) -> String {
+        guard suite.hasPrefix("TLS_") else { return String(suite) }
+        var words = suite.split(separator: "_").dropFirst().filter { $0 != "WITH" && $0 != "CBC" }
+        if words.first == "RSA" { words.removeFirst() }
+        if words.contains("CHACHA20") { words.removeLast() }
+        return String(words.map { $0 == "AES" ? "AES" : "\($0)-" }.joined().dropLast())
     }
 }

@@ -117,10 +117,14 @@ extension AlterReplicaLogDirsRequest: GuardedRequest {
 extension DescribeClusterRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<DescribeClusterResponse> {
         guard includeClusterAuthorizedOperations else { return .allowed }
-        return .partly {
-            $0.clusterAuthorizedOperations = access.allowed(
-                among: AuthorizedOperations.cluster, .cluster)
-        }
+        return .partly { $0.clusterAuthorizedOperations = access.clusterOperations }
+    }
+}
+
+extension Access {
+    /// What is allowed with the cluster (KIP-430). Only who may describe it is told.
+    var clusterOperations: Int32 {
+        allows(.describe, .cluster) ? allowed(among: AuthorizedOperations.cluster, .cluster) : 0
     }
 }
 

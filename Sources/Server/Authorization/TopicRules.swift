@@ -3,33 +3,21 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 extension MetadataRequest: GuardedRequest {
-    /// Who may not make a topic does not make one by asking for it.
     mutating func restrict(to access: Access) -> Verdict<MetadataResponse> {
         var named = topics ?? []
+        let unmade = takeUnmade(from: &named, access)
         let refused = access.takeRefused(from: &named, .describe) {
             access.topic($0.name, $0.topicId)
         }
-        let asksForAll = topics == nil
-        if !asksForAll { topics = named }
-        if allowAutoTopicCreation {
-            allowAutoTopicCreation = named.allSatisfy { topic in
-                guard let name = topic.name, access.image.topic(named: name) == nil else {
-                    return true
-                }
-                return access.allows(.create, .cluster) || access.allows(.create, .topic(name))
-            }
-        }
-        let answers = refused.map { topic in
-            var answer = MetadataResponse.MetadataResponseTopic()
-            answer.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-            (answer.name, answer.topicId) = (topic.name, topic.topicId)
-            return answer
-        }
+        if topics != nil { topics = named }
+        let answers = unmade + refused.map { Self.answer(to: $0, .topicAuthorizationFailed) }
+        let isNothingLeft = named.isEmpty && !answers.isEmpty
         let (ofTopics, ofCluster) = (
             includeTopicAuthorizedOperations, includeClusterAuthorizedOperations
         )
-        // In version 0 an empty list asks for all.
         return .partly { response in
+            // In version 0 an empty list asks for all.
+            if isNothingLeft { response.topics = [] }
             response.topics.removeAll { topic in
                 topic.name.map { !access.allows(.describe, .topic($0)) } ?? false
             }
@@ -38,12 +26,37 @@ extension MetadataRequest: GuardedRequest {
                 response.topics[index].topicAuthorizedOperations = access.allowed(
                     among: AuthorizedOperations.topic, .topic(name))
             }
-            if ofCluster {
-                response.clusterAuthorizedOperations = access.allowed(
-                    among: AuthorizedOperations.cluster, .cluster)
-            }
+            if ofCluster { response.clusterAuthorizedOperations = access.clusterOperations }
             response.topics += answers
         }
+    }
+
+    /// Takes out the missing topics that the client may describe but not make, and answers for them.
+    private mutating func takeUnmade(
+        from named: inout [MetadataRequestTopic], _ access: Access
+    ) -> [MetadataResponse.MetadataResponseTopic] {
+        guard allowAutoTopicCreation, !access.allows(.create, .cluster) else { return [] }
+        func missing(_ topic: MetadataRequestTopic) -> AccessResource? {
+            guard let name = topic.name, topic.topicId == .zero,
+                access.image.topic(named: name) == nil, access.allows(.describe, .topic(name))
+            else { return nil }
+            return .topic(name)
+        }
+        let unmade = access.takeRefused(from: &named, .create, missing)
+        allowAutoTopicCreation = named.contains { missing($0) != nil }
+        return unmade.map { topic in
+            let isValid = TopicName.problem(with: topic.name ?? "") == nil
+            return Self.answer(
+                to: topic, isValid ? .unknownTopicOrPartition : .invalidTopicException)
+        }
+    }
+
+    private static func answer(
+        to topic: MetadataRequestTopic, _ code: ErrorCode
+    ) -> MetadataResponse.MetadataResponseTopic {
+        var answer = MetadataResponse.MetadataResponseTopic()
+        (answer.name, answer.topicId, answer.errorCode) = (topic.name, topic.topicId, code.rawValue)
+        return answer
     }
 }
 
@@ -110,6 +123,7 @@ extension CreateTopicsRequest: GuardedRequest {
 
 extension DeleteTopicsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DeleteTopicsResponse> {
+        if access.allows(.delete, .cluster) { return .allowed }
         var rest = self
         rest.topics = access.takeRefused(from: &topics, .delete) {
             access.topic($0.name, $0.topicId)

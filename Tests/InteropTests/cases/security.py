@@ -139,8 +139,10 @@ def kcat_options(config) -> list:
     return [word for name, text in config.items() for word in ("-X", f"{name}={text}")]
 
 
-def by_kcat(address, mechanism, secret, value):
-    options = kcat_options(librdkafka(address, mechanism, secret) | {"fetch.wait.max.ms": 20})
+def by_kcat(address, mechanism, secret, value, settings=None):
+    config = librdkafka(address, mechanism, secret) | {"fetch.wait.max.ms": 20} | (settings or {})
+    config.pop("oauth_cb", None)
+    options = kcat_options(config)
     kcat.run(address, *options, "-P", "-t", TOPIC, "-p", "0", stdin=value.encode())
     seen = kcat.run(address, *options, "-C", "-t", TOPIC, "-p", "0", "-o", "-1", "-e", "-q")
     assert seen.decode().strip() == value, seen

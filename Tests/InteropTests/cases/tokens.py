@@ -1,15 +1,18 @@
 """Logins by OAUTHBEARER, with an issuer whose keys the broker fetches."""
 
+import os
 import time
 from contextlib import contextmanager
+from pathlib import Path
+from unittest.mock import patch
 
+import confluent_kafka
 import wire
 from cases import security
-from clients import kcat
 from definitions import API, errors, log_in
 from harness import Context, case, require
 from issuer import Issuer
-from secure import client_tls, librdkafka
+from secure import client_tls
 
 MECHANISM = "OAUTHBEARER"
 
@@ -40,7 +43,13 @@ def is_served(connection) -> bool:
 
 @case("clients log in with a signed token, and with a wrong token they do not", own_process=True)
 def logins(context: Context):
-    clients = [security.by_confluent, security.by_kafka_python, security.by_aiokafka]
+    def by_kcat(address, mechanism, token, value):
+        # Debian's librdkafka is built without OIDC, so kcat runs on that of confluent-kafka.
+        [library] = Path(f"{confluent_kafka.__path__[0]}.libs").glob("librdkafka*")
+        with patch.dict(os.environ, LD_PRELOAD=str(library), no_proxy="127.0.0.1"):
+            security.by_kcat(address, mechanism, None, value, issuer.hand_out(token))
+
+    clients = [security.by_confluent, security.by_kafka_python, security.by_aiokafka, by_kcat]
     with broker_with_issuer(context) as (broker, address, issuer):
         security.prepare(broker)
         right = issuer.token()
@@ -50,14 +59,13 @@ def logins(context: Context):
         for claims in ({"iss": "other"}, {"aud": "other"}, {"exp": 1}, {"nbf": time.time() + 600}):
             assert not is_accepted(address, issuer.token(**claims)), f"accepted with {claims}"
 
-        # Debian's librdkafka is built without OIDC, so kcat has only tokens that nobody signed.
-        unsigned = librdkafka(address, MECHANISM) | {
+        unsigned = {
             "enable.sasl.oauthbearer.unsecure.jwt": "true",
             "sasl.oauthbearer.config": "principal=alice",
         }
-        del unsigned["oauth_cb"]
-        options = [*security.kcat_options(unsigned), "-P", "-t", security.TOPIC]
-        security.require_refused("kcat", lambda: kcat.run(address, *options, stdin=b"x"))
+        security.require_refused(
+            "kcat", lambda: security.by_kcat(address, MECHANISM, None, "x", unsigned)
+        )
         assert 'algorithm is "none"' in broker.log_text(), broker.tail()
         assert signature not in broker.log_text() and signed not in broker.log_text()
 
