@@ -45,6 +45,11 @@ enum Apus {
     /// Runs one command line, without the program's name. Both streams are flushed on return.
     static func run(_ arguments: [String], _ shell: Shell) async -> ExitCode {
         let (word, rest) = Habits.command(in: arguments[...])
+        // `apus help topic list` is `apus topic list --help`.
+        let subject = rest.prefix(while: { !$0.hasPrefix("-") })
+        if word == "--help", !subject.isEmpty {
+            return await run(Array(subject) + ["--help"], shell)
+        }
         if let family = families.first(where: { $0.word == word }) {
             return finish(await family.run(rest, shell), shell)
         }
@@ -64,6 +69,7 @@ enum Apus {
         let (word, rest) = Habits.command(in: arguments[...])
         switch word {
         case "log": return LogCommand.run(rest, shell)
+        case "dev" where rest.first == "--help": return DevCommand.run(rest, shell)
         case "dev": return shell.refuse("apus dev: put its options after dev", "apus dev")
         case "--version":
             shell.output.write("apus \(Release.version)\n")
@@ -72,6 +78,10 @@ enum Apus {
             shell.output.write(help)
             return .success
         case let other?:
+            if let family = families.first(where: { $0.commands.map(\.word).contains(other) }) {
+                return shell.refuse(
+                    "apus: \(other) what? For example: apus \(family.word) \(other)", "apus")
+            }
             let words = families.map(\.word) + commands.map(\.word) + ["log", "dev"]
             return shell.refuse(unknown: other, in: "apus", among: words)
         case nil:

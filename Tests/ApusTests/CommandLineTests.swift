@@ -27,6 +27,16 @@ internal import Testing
         }
     }
 
+    @Test("help before a command is that command's help")
+    func helpFirst() async {
+        for words in [["topic", "list"], ["consume"], ["log"], ["dev"]] {
+            let shell = Shell.inMemory("/")
+            let outcome = Outcome(await Apus.run(["help"] + words, shell), shell)
+            let usage = "usage: apus " + words.joined(separator: " ")
+            #expect(outcome.output.hasPrefix(usage))
+        }
+    }
+
     @Test("a wrong word is answered by one sentence, what was meant, and where there is more")
     func slips() async {
         for (line, told, meant) in [

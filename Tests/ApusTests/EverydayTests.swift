@@ -18,6 +18,15 @@ internal import Testing
         }
     }
 
+    @Test("a size may have a unit, and one without is not rounded")
+    func sizes() async {
+        for (given, stored) in [("1.5GiB", "1610612736"), ("9007199254740993", "9007199254740993")]
+        {
+            let outcome = await desk.run("config set --topic old retention.bytes=\(given)")
+            #expect(outcome.output.contains("retention.bytes=\(stored)"))
+        }
+    }
+
     @Test("the list of topics has records, size, rate and the worst lag, and can be sorted")
     func figures() async throws {
         await desk(

@@ -7,6 +7,8 @@ internal import Testing
     private static let commandLines: [(line: String, advice: String)] = [
         ("topc list", "did you mean topic?"),
         ("frobnicate", "use one of topic, group"),
+        ("ls", "apus topic list"),
+        ("reset-offsets billing", "apus group reset-offsets"),
         ("topic", "which of list, create"),
         ("topic crate t", "did you mean create?"),
         ("topic list --jsn", "did you mean --json?"),
@@ -109,6 +111,7 @@ internal import Testing
             let last = outcome.errors.split(separator: "\n").last ?? ""
             #expect(outcome.code != .success, "\(line)")
             #expect(last.contains(advice), "\(line)")
+            #expect(last.contains("broker running") == advice.contains("broker running"), "\(line)")
             #expect(!outcome.errors.contains("hush"))
         }
     }

@@ -39,6 +39,8 @@ class Browser:
         for domain in ("Runtime", "Log", "Page"):
             self.send(f"{domain}.enable")
         self.send("Emulation.setFocusEmulationEnabled", enabled=True)
+        # Chromium does not know the authority of the tests.
+        self.send("Security.setIgnoreCertificateErrors", ignore=True)
 
     def send(self, method, **params):
         command = {"id": 1, "method": method, "params": params, **self.session}
@@ -61,6 +63,8 @@ class Browser:
     def open(self, url):
         self.send("Page.navigate", url="about:blank")
         self.send("Page.navigate", url=url)
+        # Keys are lost until the page's script has run.
+        self.wait("document.readyState === 'complete'")
 
     def value(self, script):
         return self.send("Runtime.evaluate", expression=script, returnByValue=True)["result"].get(

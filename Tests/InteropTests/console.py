@@ -12,11 +12,15 @@ from contextlib import closing
 from pathlib import Path
 from time import time
 from urllib.parse import urlsplit
+from urllib.request import Request, urlopen
 
-from broker import Broker
+import secure
 from browser import Browser
-from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from cases.security import allow
+from cluster import Cluster, Node
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka.admin import AclOperation, AdminClient, NewTopic, ResourceType
+from harness import Context, require
 
 # The first whole number that a double cannot hold.
 LONG = 2**53 + 1
@@ -24,13 +28,17 @@ MARKUP = "<img src=x onerror=alert(1)>"
 
 
 class Stage:
-    """A broker with 120 orders in three partitions, and a browser that shows its console."""
+    """Brokers with 120 orders in three partitions, and a browser that shows the first's console."""
 
-    def __init__(self, broker, page, screenshots):
-        self.page, self.screenshots = page, screenshots
-        self.url = re.search(r"console at (http://\S+)", broker.log_text()).group(1)
-        self.client = {"bootstrap.servers": broker.address}
+    def __init__(self, brokers, page, screenshots):
+        self.brokers, self.page, self.screenshots = brokers, page, screenshots
+        broker = brokers[0]
+        self.url = re.search(r"console at (https?://\S+)", broker.log_text()).group(1)
+        self.client = {"bootstrap.servers": broker.address, "log_level": 0}
+        if "sasl.jaas.config" in broker.overrides:
+            self.client = secure.librdkafka(broker.address, "PLAIN", user="node")
         self.admin, self.producer = AdminClient(self.client), Producer(self.client)
+        require("brokers", len(brokers), lambda: len(self.admin.list_topics().brokers))
         self.create(["orders", "payments"], 3)
         self.start = int(time()) - 1000
         for n in range(120):
@@ -57,6 +65,10 @@ class Stage:
 
     def consumer(self, group, protocol="classic"):
         return closing(Consumer({**self.client, "group.id": group, "group.protocol": protocol}))
+
+    def commit(self, group, offset, topic="orders"):
+        with self.consumer(group) as consumer:
+            consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
 
     def look(self, name):
         """The view fits a phone, 80 columns and a wide window."""
@@ -113,9 +125,8 @@ def a_long_search_pauses_and_goes_on(stage, page):
 
 
 def groups_show_lag_and_move_after_a_preview(stage, page):
-    for group, offset in [("audit", LONG), ("billing", 10)]:
-        with stage.consumer(group) as consumer:
-            consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+    stage.commit("audit", LONG)
+    stage.commit("billing", 10)
     page.type("g")
     page.sees("billing")
     assert (page.column(1), page.column(4)) == (["billing", "audit"], ["30", "0"])
@@ -182,6 +193,10 @@ def a_topic_is_created_written_changed_and_deleted(stage, page):
     page.sees("2 of 2 topics")
     page.type("s")
     page.sees("log.dirs set at start")
+    page.open(stage.url + "#messages?topic=late")
+    page.sees("UNKNOWN_TOPIC")
+    stage.create(["late"])
+    page.sees("No messages")
 
 
 def a_password_is_asked_for(stage, page):
@@ -193,6 +208,99 @@ def a_password_is_asked_for(stage, page):
     page.sees("orders")
     page.choose("Log out")
     page.sees("Password")
+
+
+def a_lost_broker_comes_first(stage, page):
+    page.type("b")
+    page.choose("Broker 3")
+    page.sees("Settings of broker 3", "node-3/data")
+    page.type("b")
+    page.sees("Log directories", "node-2/data", "node-3/data")
+    stage.brokers[2].kill()
+    page.sees("down\tBroker 3", "no leader\torders")
+    stage.look("lost-broker")
+    page.open(stage.url + "#messages?topic=orders")
+    page.sees("cannot be read now", "50 messages")
+    page.type("f")
+    led = stage.admin.list_topics("orders").topics["orders"].partitions.values()
+    for text in ("still", "going"):
+        stage.producer.produce("orders", text, partition=next(p.id for p in led if p.leader == 1))
+        page.sees(text)
+    page.sees("cannot be read now")
+    stage.brokers[2].start()
+    page.type("t")
+    page.sees("\t122\t")
+    # Without a majority nobody declares a broker down.
+    Cluster.all_at_once(stage.brokers[1:], Node.kill)
+    page.type("b")
+    page.sees("not checked\tBroker")
+    Cluster.all_at_once(stage.brokers[1:], Node.start)
+
+
+def acls_apply_on_every_broker_over_https(stage, page):
+    def grant(operation, kind, name):
+        allow(stage.admin, "alice", AclOperation[operation], ResourceType[kind], name)
+
+    def every_partition_shows(text):
+        """Each has another leader."""
+        for index in range(3):
+            page.open(f"{stage.url}#message?topic=orders&partition={index}&offset=0")
+            page.sees(text)
+
+    assert stage.url.startswith("https:")
+    assert urlopen(stage.url, context=secure.client_tls()).status == 200
+    for n in range(6):
+        stage.commit(f"group-{n}", 10)
+        stage.commit(f"group-{n}", 0, "payments")
+    page.sees("User")
+    page.type("alice", "Tab", "her", "Enter")
+    page.sees("Wrong user or password")
+    page.type("s", "Enter")
+    page.sees("0 of 0 topics")
+    page.type("g")
+    page.sees("0 of 0 groups")
+    grant("DESCRIBE", "TOPIC", "orders")
+    for n in range(4):
+        grant("DESCRIBE", "GROUP", f"group-{n}")
+    page.sees("4 of 4 groups")
+    assert (page.column(3), page.column(4)) == (["orders"] * 4, ["30"] * 4)
+    for n in range(4):
+        page.open(f"{stage.url}#group?name=group-{n}")
+        page.choose("Delete group")
+        page.type(f"group-{n}", "Enter")
+        page.sees("GROUP_AUTHORIZATION_FAILED")
+    every_partition_shows("TOPIC_AUTHORIZATION_FAILED")
+    grant("READ", "TOPIC", "orders")
+    for broker in (1, 2, 3):
+        page.open(f"{stage.url}#settings?broker={broker}")
+        page.sees("CLUSTER_AUTHORIZATION_FAILED")
+    every_partition_shows("paid")
+    page.type("b")
+    page.sees("not checked\tBroker 3")
+    assert "/data" not in page.value("document.body.innerText")
+    stage.look("few-rights")
+    # These keys go to three different partitions.
+    for key in "abf":
+        page.open(stage.url + "#messages?topic=orders")
+        page.choose("Produce")
+        page.type(key, "Enter")
+        page.sees("TOPIC_AUTHORIZATION_FAILED")
+    page.type("Escape", "t")
+    page.sees("1 of 1 topic", "\t120\t")
+    page.choose("New topic")
+    page.type("hers", "Enter")
+    page.sees("TOPIC_AUTHORIZATION_FAILED")
+    # The page never sends these to another broker, but its user can.
+    headers = {"Origin": stage.url[:-1], "Apus-Session": page.value("localStorage.session")}
+
+    def relay(api, body):
+        request = Request(f"{stage.url}kafka/{api}/2", body, headers)
+        return urlopen(request, context=secure.client_tls()).read()
+
+    listed = relay("Metadata.9", bytes(5))
+    assert b"orders" in listed and b"payments" not in listed
+    refusal = b"orders" + KafkaError.TOPIC_AUTHORIZATION_FAILED.to_bytes(2, "big")
+    assert refusal in relay("DeleteTopics.5", b"\2\7orders" + bytes(5))
 
 
 def connections_are_bounded(stage, page):
@@ -214,15 +322,22 @@ def connections_are_bounded(stage, page):
 
 
 def measure_first_view(stage, page, topics):
-    times, waits = [], []
-    for _ in range(9):
+    times, rounds = [], 9
+    before = stage.brokers[0].processor_seconds()
+    for _ in range(rounds):
         page.open(stage.url)
-        times.append(page.wait("window.firstView"))
         page.sees(f"of {topics} topics", "120")
-        waits.append(page.value("performance.getEntriesByType('resource')[0].duration"))
+        asked, answered, shown = page.value(
+            "(([r]) => [r.startTime, r.responseEnd, firstView])"
+            "(performance.getEntriesByType('resource'))"
+        )
+        times.append((shown, asked, answered - asked, shown - answered))
+    used = (stage.brokers[0].processor_seconds() - before) / rounds * 1000
+    whole, start, request, rows = map(statistics.median, zip(*times))
     print(
-        f"{topics} topics, medians: {statistics.median(times):.0f} ms from navigation to rows laid "
-        f"out, {statistics.median(waits):.0f} ms of them for the Metadata request"
+        f"{topics} topics, medians: {whole:.0f} ms to the first view ({start:.0f} until the script "
+        f"asks, {request:.0f} for Metadata, {rows:.0f} for the rows); "
+        f"the broker's processor time: {used:.0f} ms a view"
     )
 
 
@@ -237,28 +352,34 @@ def five_thousand_topics_are_listed(stage, page):
     measure_first_view(stage, page, "5,000")
 
 
+WRITABLE = {"console.write": "true"}
+CLOSED = {**secure.CLOSED_NODE, **WRITABLE, "console.listener": "https://127.0.0.1:0"}
+#: With how many brokers each runs, and their settings.
 SCENARIOS = {
-    messages_are_merged_searched_linked_and_followed: {},
-    a_long_search_pauses_and_goes_on: {},
-    groups_show_lag_and_move_after_a_preview: {"console.write": "true"},
-    a_topic_is_created_written_changed_and_deleted: {"console.write": "true"},
-    a_password_is_asked_for: {"console.password": "open-sesame"},
-    connections_are_bounded: {},
-    five_thousand_topics_are_listed: {},
+    messages_are_merged_searched_linked_and_followed: ([1, 3], {}),
+    a_long_search_pauses_and_goes_on: ([1], {}),
+    groups_show_lag_and_move_after_a_preview: ([1, 3], WRITABLE),
+    a_topic_is_created_written_changed_and_deleted: ([1, 3], WRITABLE),
+    a_password_is_asked_for: ([1], {"console.password": "open-sesame"}),
+    a_lost_broker_comes_first: ([3], {}),
+    acls_apply_on_every_broker_over_https: ([3], CLOSED),
+    connections_are_bounded: ([1], {}),
+    five_thousand_topics_are_listed: ([1], {}),
 }
 
 
-def passes(scenario, page, directory, arguments) -> bool:
-    settings = {"console.listener": "127.0.0.1:0", **SCENARIOS[scenario]}
+def passes(scenario, count, page, context, screenshots) -> bool:
+    name = scenario.__name__ + (f", {count} brokers" if count > 1 else "")
+    settings = {"console.listener": "127.0.0.1:0", **SCENARIOS[scenario][1]}
     page.faults.clear()
-    with Broker(arguments.brokerd, Path(directory, scenario.__name__), settings) as broker:
-        try:
-            scenario(Stage(broker, page, arguments.screenshots), page)
+    try:
+        with (context.own_cluster if count > 1 else context.own_broker)(settings) as running:
+            scenario(Stage(running.brokers if count > 1 else [running], page, screenshots), page)
             assert not page.faults, page.faults
-        except AssertionError:
-            print(f"FAILED {scenario.__name__}\n{traceback.format_exc()}")
-            return False
-    print(f"ok     {scenario.__name__}")
+    except AssertionError:
+        print(f"FAILED {name}\n{traceback.format_exc()}")
+        return False
+    print(f"ok     {name}")
     return True
 
 
@@ -275,7 +396,13 @@ def main() -> int:
         arguments.screenshots.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         with closing(Browser(Path(directory, "profile"))) as page:
-            return 0 if all([passes(s, page, directory, arguments) for s in chosen]) else 1
+            context = Context(arguments.brokerd, None, Path(directory), short=True)
+            results = [
+                passes(scenario, count, page, context, arguments.screenshots)
+                for scenario in chosen
+                for count in SCENARIOS[scenario][0]
+            ]
+    return 0 if all(results) else 1
 
 
 if __name__ == "__main__":

@@ -177,20 +177,24 @@ extension Page {
             fill(status, 'Searching…');
             await search.proceed(isWanted).finally(draw);
           }
-          async function begin() {
+          async function load() {
             const partitions = await partitionsOf(topic);
             const missing = partitions
               .filter(p => p.start == null || p.end == null)
               .map(p => p.index);
             if (missing.length)
               report(Error(`These partitions cannot be read now: ${missing.join(', ')}.`));
+            return partitions;
+          }
+          async function begin() {
+            const partitions = await load();
             ends = partitions.map(p => p.end);
             search = new Search(partitions, terms);
             await older();
           }
           async function newer() {
             if (!search) return begin();
-            const partitions = await partitionsOf(topic);
+            const partitions = await load();
             const fresh = new Search(
               partitions.map(p => ({ ...p, start: larger(ends[p.index], p.start) })),
               terms,
@@ -222,7 +226,8 @@ extension Page {
             view,
             () => run(newer),
             1000,
-            () => live.checked,
+            // A topic that was just created may not have reached this broker yet.
+            () => live.checked || !search,
           );
         }
 

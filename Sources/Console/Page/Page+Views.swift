@@ -161,6 +161,9 @@ extension Page {
           const place = d => `${d.path} on broker ${d.broker}`;
           return [
             ...[...absent].map(id => [badge('down', 'bad'), `Broker ${id}`]),
+            ...brokers
+              .filter(({ id }) => !directories.some(d => d.broker === id))
+              .map(({ id }) => [badge('not checked', 'warn'), `Broker ${id}`]),
             ...directories.filter(d => d.error).map(d => [badge('offline', 'bad'), place(d)]),
             ...directories
               .filter(d => d.total > 0 && d.free * 10n < d.total)

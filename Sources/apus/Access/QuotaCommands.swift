@@ -72,25 +72,17 @@ struct QuotaSet: ClusterCommand {
 
     static let options = QuotaChange.options
 
-    private static let units: [String: Double] = [
-        "": 1, "k": 1e3, "K": 1e3, "kB": 1e3, "KB": 1e3, "M": 1e6, "MB": 1e6, "G": 1e9, "GB": 1e9,
-        "KiB": 0x1p10, "MiB": 0x1p20, "GiB": 0x1p30,
-    ]
-
     private let change: QuotaChange
 
     init(_ options: Options) throws(UsageError) {
         var values: [(name: String, value: Double?)] = []
         for text in try options.operands("NAME=VALUE") {
             let (name, value) = try Options.pair(text)
-            let digits = value.prefix { !$0.isLetter }
-            guard let number = Double(digits), number > 0,
-                let unit = Self.units[String(value[digits.endIndex...])]
-            else {
+            guard let number = Quantity.value(value) else {
                 throw UsageError(
                     reason: "\(text): a number above 0 such as 50, 10MB or 1.5MiB expected")
             }
-            values.append((name, unit == 1 ? number : (number * unit).rounded()))
+            values.append((name, number))
         }
         change = try QuotaChange(options, values)
     }

@@ -2,8 +2,28 @@ internal import ApusClient
 internal import ApusWireProtocol
 
 extension ClientError {
+    /// What went wrong, and then what to do.
+    var sentence: String {
+        // Whoever took the connection is running, so the error's own advice would mislead.
+        let reasons = firstContactFailures
+        if reasons.contains(where: { $0.hasPrefix("the connection to ") }) {
+            return reasons.joined(separator: "; ")
+                + "; something listens there, so check the port and the settings of --command-config"
+        }
+        return description + (advice.map { "; \($0)" } ?? "")
+    }
+
+    /// Why servers that were never reached are not reached now.
+    private var firstContactFailures: [String] {
+        switch self {
+        case .noServer(let reasons, wasReached: false): return reasons
+        case .unreachable(_, _, let reason, wasReached: false): return [reason]
+        default: return []
+        }
+    }
+
     /// What to do about it with `apus`; nil if the error says so itself, or nothing is known.
-    var advice: String? {
+    private var advice: String? {
         switch self {
         case .missing(.topic): "apus topic list shows which there are"
         case .missing(.partition): "apus topic describe shows which there are"

@@ -95,8 +95,15 @@ extension Options {
         return (String(parts[0]), String(parts[1]))
     }
 
-    /// A setting as the cluster takes it: `retention.ms=7d` is turned into milliseconds.
+    /// A setting as the cluster takes it: `retention.ms=7d` is turned into milliseconds, and
+    /// `retention.bytes=1GB` into bytes.
     static func setting(_ pair: (name: String, value: String)) -> (name: String, value: String) {
+        // A plain number stays as it is: a Double could round it.
+        if pair.name.hasSuffix(".bytes"), pair.value.last?.isLetter == true,
+            let size = Quantity.value(pair.value), let bytes = Int64(exactly: size)
+        {
+            return (pair.name, "\(bytes)")
+        }
         let time = pair.name.hasSuffix(".ms") ? TimeSpan.milliseconds(pair.value) : nil
         return (pair.name, time.map { "\($0)" } ?? pair.value)
     }

@@ -32,7 +32,7 @@ final class ClusterSession {
     /// Says on standard error why something was not done; returns the code to end with.
     func say(_ error: any Error) -> ExitCode {
         let known = error as? ClientError
-        note("\(error)" + (known?.advice.map { "; \($0)" } ?? ""))
+        note(known?.sentence ?? "\(error)")
         if case .missing(let subject)? = known { missing = subject }
         return known?.isUnreachable == true ? .unreachable : .failed
     }

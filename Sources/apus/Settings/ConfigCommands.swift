@@ -102,10 +102,10 @@ struct ConfigSet: ClusterCommand {
     static let help = """
         usage: apus config set OWNER NAME=VALUE...
 
-        Sets all that are named, or none. Times may have units. OWNER is --topic TOPIC,
-        --broker ID, --all-brokers or --group GROUP.
+        Sets all that are named, or none. Times and sizes may have units. OWNER is
+        --topic TOPIC, --broker ID, --all-brokers or --group GROUP.
 
-          $ apus config set --topic orders retention.ms=7d
+          $ apus config set --topic orders retention.ms=7d retention.bytes=10GB
 
         """
 
