@@ -21,7 +21,7 @@
     F(int, SSL_CTX_add_client_CA, (void *, void *)) \
     F(int, SSL_CTX_set_cipher_list, (void *, const char *)) \
     F(int, SSL_CTX_set_ciphersuites, (void *, const char *)) \
-    F(int, SSL_CTX_set_session_id_context, (void *, const unsigned char *, unsigned)) \
+    F(unsigned long long, SSL_CTX_set_options, (void *, unsigned long long)) \
     F(void *, SSL_CTX_get0_certificate, (const void *)) \
     F(void *, SSL_new, (void *)) \
     F(void, SSL_free, (void *)) \
@@ -84,7 +84,9 @@ struct openssl {
 const struct openssl *apus_openssl(void);
 
 enum {
+    SSL_OP_NO_TICKET_ = 1 << 14,
     SSL_CTRL_MODE_ = 33,
+    SSL_CTRL_SET_SESS_CACHE_MODE_ = 44,
     SSL_CTRL_CLEAR_MODE_ = 78,
     SSL_CTRL_SET_TLSEXT_HOSTNAME_ = 55,
     SSL_CTRL_CHAIN_CERT_ = 89,

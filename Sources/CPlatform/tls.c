@@ -182,8 +182,10 @@ static const char *fill(void *context, const struct apus_tls_settings *settings)
     int must = settings->is_server && settings->client_certificate > 1;
     ssl.SSL_CTX_set_verify(
         context, SSL_VERIFY_PEER_ | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT_ : 0), NULL);
-    // Without it OpenSSL resumes no session of a client that has shown a certificate.
-    ssl.SSL_CTX_set_session_id_context(context, (const unsigned char *)"apus", 4);
+    // A resumed session skips the check of the certificate and gets a new ticket. So a certificate
+    // that has expired would let its owner in for ever.
+    ssl.SSL_CTX_set_options(context, SSL_OP_NO_TICKET_);
+    ssl.SSL_CTX_ctrl(context, SSL_CTRL_SET_SESS_CACHE_MODE_, 0, NULL);
     return trust(context, settings);
 }
 

@@ -90,7 +90,7 @@ extension ScramServer {
     @Test("a good token takes one message, which carries the extensions")
     func success() throws {
         var client = try login(
-            "OAUTHBEARER", "oauth.access.token=\(try issuer.token("ES256")) extension_zone=a=1")
+            "OAUTHBEARER", "oauth.access.token=\(try issuer.token("ES256")) extension_zone=\"a=1\"")
         #expect(try client.first == message("n,,|auth=Bearer @|zone=a=1||"))
         #expect(try accept(client.first)?.extensions["zone"]?.matches(Secret("a=1")) == true)
         #expect(try client.reply(to: "") == nil)

@@ -10,7 +10,12 @@ package enum NodeProcess {
     /// - Parameter arguments: with the program's own name first.
     /// - Returns: the exit code: 0 after a clean stop, 1 when the node could not start or go on.
     package static func run(_ daemon: DaemonCommandLine.Daemon, arguments: [String]) -> Int32 {
+        if arguments.isEmpty {
+            PosixProcess.write("\(daemon): cannot read the command line; mount /proc\n", to: .error)
+            return 1
+        }
         PosixProcess.boundArenas()
+        hideSecrets()
         let clock = PosixClock()
         let started = clock.monotonic()
         switch DaemonCommandLine(daemon).parse(Array(arguments.dropFirst())) {
@@ -23,6 +28,20 @@ package enum NodeProcess {
         case .fail(let lines):
             PosixProcess.write(lines.map { $0 + "\n" }.joined(), to: .error)
             return 1
+        }
+    }
+
+    /// Overwrites passwords among the arguments, which `ps` and the head of a core file show.
+    private static func hideSecrets() {
+        for (index, argument) in CommandLine.arguments.enumerated() {
+            let setting = argument.trimmingPrefix("--override=")
+            let name = ConfigurationText.trim(String(setting.prefix { $0 != "=" }))
+            guard ConfigurationKey.broker(name)?.isSensitive == true else { continue }
+            let kept = argument.utf8.count - setting.drop { $0 != "=" }.dropFirst().utf8.count
+            // Writes within the argument's own bytes. `CommandLine.arguments` is a copy.
+            guard let text = unsafe CommandLine.unsafeArgv[index] else { continue }
+            let count = unsafe strlen(text) - kept
+            if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
         }
     }
 

@@ -1,6 +1,7 @@
 """Certificates that change while the broker runs, and the metrics page over TLS."""
 
 import shutil
+import ssl
 
 import wire
 from cases.metrics import get
@@ -49,6 +50,24 @@ def exchange(context: Context):
         response = API("AlterConfigs", 2).ask(first, {"resources": [resource]})
         assert not errors(response), response
         require("after AlterConfigs", "localhost", lambda: shown_name(broker))
+
+
+@case("a client's certificate is checked anew: its session is not resumed", own_process=True)
+def resumption(context: Context):
+    settings = STORES | {"listeners": "SSL://127.0.0.1:0", "ssl.client.auth": "required"}
+    with context.own_broker(settings) as broker:
+        for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+            tls, session = client_tls(), None
+            tls.maximum_version = version
+            tls.load_cert_chain(CERTIFICATES / "client.pem")
+            for _ in range(2):
+                with wire.Connection(broker.address) as connection:
+                    connection.socket = tls.wrap_socket(
+                        connection.socket, server_hostname="localhost", session=session
+                    )
+                    connection.ask(wire.API_VERSIONS, 0)
+                    assert not connection.socket.session_reused, f"resumed with {version.name}"
+                    session = connection.socket.session
 
 
 @case("the metrics page speaks TLS, and can demand a certificate", own_process=True)

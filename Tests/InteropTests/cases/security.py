@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from pathlib import Path
 
 import aiokafka.abc
 import wire
@@ -259,6 +260,7 @@ def secrets(context: Context):
             described = str(API("DescribeConfigs", 4).ask(connection, request))
         assert "sasl.jaas.config" in described, described
         shown = {"DescribeConfigs": described, "the metrics": get(broker, "/metrics")}
+        shown["the command line"] = Path(f"/proc/{broker.process.pid}/cmdline").read_text()
         broker.stop()
         for place, text in (shown | {"the log": broker.log_text()}).items():
             for secret in (mark, pem[start:].splitlines()[1]):
