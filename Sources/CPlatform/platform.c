@@ -1,5 +1,6 @@
 #define _GNU_SOURCE
 #include "cplatform.h"
+#include <fcntl.h>
 #include <link.h>
 #include <malloc.h>
 #include <pthread.h>
@@ -49,6 +50,10 @@ int apus_can_syncfs(int descriptor) {
 }
 
 int apus_syncfs(int descriptor) { return syncfs(descriptor); }
+
+int apus_reserve(int descriptor, int64_t position, int64_t count) {
+    return fallocate(descriptor, FALLOC_FL_KEEP_SIZE, position, count);
+}
 
 static int release_read_only(struct dl_phdr_info *program, size_t size, void *unused) {
     (void)size, (void)unused;

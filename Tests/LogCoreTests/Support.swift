@@ -110,6 +110,7 @@ struct Scene {
     let lines = LogLines()
     let faults = Faults()
     var configuration = LogConfiguration()
+    var background: (any BackgroundWork)?
     let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
 
     init(_ change: (inout LogConfiguration) -> Void = { _ in }) throws {
@@ -126,7 +127,7 @@ struct Scene {
     var world: World {
         World(
             clock: clock, random: PosixRandom(), files: FaultyFileSystem(faults: faults),
-            background: BackgroundThreads(), log: lines)
+            background: background ?? BackgroundThreads(), log: lines)
     }
 
     /// - Parameter copy: the path of another log directory.
@@ -230,6 +231,8 @@ final class Faults: Sendable {
     struct Plan: Sendable {
         /// Bytes that can still be written before the disk is full.
         var room: Int?
+        /// Bytes that the file system calls free.
+        var free: Int?
         /// A name that is not there yet takes a block that the disk does not have.
         var hasNoRoomForNames = false
         var syncFails = false
@@ -319,7 +322,8 @@ struct FaultyFileSystem: FileSystem {
     }
     func lock(_ path: String) throws(FileError) -> (any FileLock)? { try inner.lock(path) }
     func capacity(_ path: String) throws(FileError) -> (total: Int, free: Int) {
-        try inner.capacity(path)
+        if let free = faults.plan.withLock({ $0.free }) { return (free, free) }
+        return try inner.capacity(path)
     }
     func volume(_ path: String) throws(FileError) -> (any Volume)? {
         faults.plan.withLock { $0.hasVolume } ? FaultyVolume(faults: faults) : nil
@@ -390,6 +394,8 @@ final class FaultyFile: File {
         try inner.write(chunks, at: position)
     }
     func truncate(to size: Int) throws(FileError) { try inner.truncate(to: size) }
+    func reserve(_ range: Range<Int>) { inner.reserve(range) }
+    func releaseReserved() { inner.releaseReserved() }
     func synchronize() throws(FileError) {
         faults.syncs.add(1, ordering: .relaxed)
         if path.hasSuffix(".log") {

@@ -11,6 +11,7 @@ import Simulation
 func runOtherParts() async throws {
     let store = try await LogStore.open("shop-data")
     let orders = try await store.topic("orders")
+    try printSize(of: orders)
     do {
         try await chargeForOrders(orders, in: store) { order in
             if order.offset == 2 { throw CardReaderIsOff() }

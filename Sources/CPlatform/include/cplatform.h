@@ -43,6 +43,9 @@ int apus_can_syncfs(int descriptor);
 // syncfs, hidden by `import Glibc`.
 int apus_syncfs(int descriptor);
 
+// fallocate that keeps the file's size, hidden by `import Glibc`.
+int apus_reserve(int descriptor, int64_t position, int64_t count);
+
 // Unmaps the pages of the program's read-only data: after the start hardly anyone reads them, and who
 // does finds them in the page cache.
 void apus_release_start_data(void);

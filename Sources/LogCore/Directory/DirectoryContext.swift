@@ -13,6 +13,8 @@ final class DirectoryContext: Sendable {
     let commits: GroupCommit
     /// All files of logs are opened here.
     let pool: FilePool
+    /// Bytes that are set aside for growing segments (`SpaceAhead`).
+    let reservedBytes = Atomic(0)
     private let failed = Atomic<Bool>(false)
     private let cause = Mutex<FileError?>(nil)
     private let fullDisk: FullDiskLine

@@ -216,6 +216,8 @@ private final class PooledFile: File {
         }
     }
     func noteSynchronization() { slot.forgetWrite() }
+    func reserve(_ range: Range<Int>) { try? current.reserve(range) }
+    func releaseReserved() { try? current.releaseReserved() }
 }
 
 // MARK: Straight through

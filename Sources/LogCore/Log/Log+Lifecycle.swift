@@ -108,6 +108,7 @@ extension Log {
     func prepareToClose() throws(LogError) {
         try restructure { () throws(LogError) in
             try withContents { (contents, _) throws(LogError) in
+                contents.releaseSpaceAhead()
                 try context.writing { () throws(FileError) in
                     let active = contents.activeIndex
                     try contents.segments[active].appendTimeEntry(context.files)
@@ -140,6 +141,7 @@ extension Log {
             let directory = try state.withLock { (state) throws(LogError) in
                 if case .closed = state.phase { throw .closed(topicPartition) }
                 state.isMoving = true
+                state.contents?.releaseSpaceAhead()
                 return state.directory
             }
             do throws(LogError) {

@@ -208,6 +208,7 @@ extension LogContents {
             }
             throw context.refusal(error)
         }
+        reserveAhead(grownFrom: start, configuration)
         positions.noteAppend(
             PositionCache.Place(
                 offset: endOffset, segment: segments[active].baseOffset, position: start))

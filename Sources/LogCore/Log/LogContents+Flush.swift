@@ -127,8 +127,9 @@ extension LogContents {
             end: min(endOffset, recoveryCeiling ?? endOffset))
     }
 
-    /// Lets go of descriptors that have not been used since the last call.
+    /// Lets go of descriptors that have not been used since the last call, and of reserved blocks.
     mutating func closeIdleFiles() throws(LogError) {
+        if spaceAhead?.isStalled == true { releaseSpaceAhead() }
         try context.writing { () throws(FileError) in
             for index in segments.indices { try segments[index].closeIfIdle(files) }
         }

@@ -84,6 +84,7 @@ extension LogContents {
             guard segments[active].size > 0 else { return }
             throw .offsetsExhausted(base)
         }
+        releaseSpaceAhead()
         try context.writing { () throws(FileError) in
             try segments[active].appendTimeEntry(files)
             try segments[active].writeIndexes(files)

@@ -80,6 +80,7 @@ extension LogContents {
         isBeingCut = true
         cutCount += 1
         positions.clear()
+        releaseSpaceAhead()
         var removed: [String] = []
         while activeIndex > cut.segment { removed += segments.removeLast().paths }
         removed += forgetSnapshots { $0 > cut.end }
@@ -169,6 +170,7 @@ extension LogContents {
         isBeingCut = true
         cutCount += 1
         positions.clear()
+        releaseSpaceAhead()
         let emptied = EmptiedLog(
             directory: directory, snapshots: forgetSnapshots { _ in true },
             segments: segments.reversed().flatMap(\.paths), start: start, created: now,

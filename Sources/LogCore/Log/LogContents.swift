@@ -24,6 +24,8 @@ struct LogContents: Sendable {
     var epochs = LeaderEpochs()
     var producers: ProducerTable
     var positions = PositionCache()
+    /// Of the active segment, while it grows fast.
+    var spaceAhead: SpaceAhead?
     /// Offsets of snapshot files, ascending.
     var snapshots: [Offset] = []
     /// Snapshots written since the last flush.

@@ -55,6 +55,7 @@ extension LogLoader {
                 break
             }
             try context.writing { () throws(FileError) in
+                try contents.segments[index].opened(files).releaseReserved()
                 // A segment that was left has its greatest timestamp last.
                 if index < contents.activeIndex {
                     try contents.segments[index].appendTimeEntry(files)

@@ -110,6 +110,20 @@ final class PosixFile: File {
         }
     }
 
+    func reserve(_ range: Range<Int>) {
+        _ = apus_reserve(openDescriptor, Int64(range.lowerBound), Int64(range.count))
+    }
+
+    func releaseReserved() {
+        var status = stat()
+        guard unsafe fstat(openDescriptor, &status) == 0,
+            status.st_blocks * 512 - status.st_size > 64 << 10
+        else { return }
+        _ = retrying { ftruncate(openDescriptor, status.st_size) }
+        // Retention goes by this time where records have none.
+        unsafe futimens(openDescriptor, [status.st_atim, status.st_mtim])
+    }
+
     func synchronize() throws(FileError) {
         guard fdatasync(openDescriptor) == 0 else { throw .last("sync", path) }
     }

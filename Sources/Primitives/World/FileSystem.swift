@@ -69,10 +69,16 @@ public protocol File: AnyObject, Sendable {
     func synchronize() throws(FileError)
     /// Takes note that what was written so far is about to be synced by way of what `holding` gave.
     func noteSynchronization()
+    /// Asks for blocks for later writes. Size and content stay. The file system may refuse.
+    func reserve(_ range: Range<Int>)
+    /// Frees the blocks beyond the file's end. Nobody may write meanwhile.
+    func releaseReserved()
 }
 
 extension File {
     public func noteSynchronization() {}
+    public func reserve(_: Range<Int>) {}
+    public func releaseReserved() {}
 
     public func holding() throws(FileError) -> any File { self }
 
@@ -82,8 +88,15 @@ extension File {
 
     /// Exactly `count` bytes from `position` on, or a throw.
     public func read(count: Int, at position: Int) throws(FileError) -> Bytes {
-        let storage = ByteStorage(capacity: count)
-        let whole = unsafe storage.unsafeMutable
+        try read(count: count, at: position, into: ByteStorage(capacity: count))
+    }
+
+    /// The same, into memory that nobody else reads any more.
+    public func read(count: Int, at position: Int, into storage: ByteStorage) throws(FileError)
+        -> Bytes
+    {
+        precondition(count <= storage.capacity, "no room for what is read")
+        let whole = unsafe UnsafeMutableRawBufferPointer(rebasing: storage.unsafeMutable[..<count])
         let read = unsafe try self.read(into: whole, at: position)
         guard read == count else {
             throw FileError(

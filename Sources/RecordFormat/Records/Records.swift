@@ -7,7 +7,7 @@ package import ApusPrimitives
 package struct Records: Sendable {
     private let header: RecordBatchHeader
     /// The records, unpacked.
-    private let content: Bytes
+    package let content: Bytes
     private var position = 0
     private var index = 0
     private var lastDelta = -1
@@ -58,7 +58,7 @@ package struct Records: Sendable {
         return RecordPlace(
             offset: header.baseOffset.advanced(by: Int64(fields.offsetDelta)),
             timestamp: timestamp, key: fields.key, value: fields.value, index: index - 1,
-            headerCount: fields.headerCount, headersStart: fields.headersStart)
+            headerCount: fields.headerCount, headers: fields.headersStart..<fields.end)
     }
 
     /// The bytes of a key or a value that `nextPlace` has found, shared; nil for null.
@@ -72,7 +72,7 @@ package struct Records: Sendable {
         if place.headerCount == 0 { return [] }
         do throws(DecodeError) {
             return try unsafe content.withUnsafeBytes { memory throws(DecodeError) in
-                var reader = unsafe FieldReader(memory, from: place.headersStart)
+                var reader = unsafe FieldReader(memory, from: place.headers.lowerBound)
                 var headers: [RecordHeader] = []
                 headers.reserveCapacity(place.headerCount)
                 for _ in 0..<place.headerCount {
@@ -104,6 +104,8 @@ package struct RecordPlace: Sendable {
         let count: Int
 
         package var isNull: Bool { count < 0 }
+        /// Where its bytes are; nil for null.
+        package var range: Range<Int>? { isNull ? nil : start..<start + count }
     }
 
     package let offset: Offset
@@ -113,5 +115,19 @@ package struct RecordPlace: Sendable {
     /// The record's number in its batch.
     let index: Int
     package let headerCount: Int
-    let headersStart: Int
+    package let headers: Range<Int>
+}
+
+extension RecordPlace {
+    /// Finds the header that begins at `position` of a record's headers, and moves on to the next.
+    /// Returns nil where none begins.
+    package static func header(
+        in headers: RawSpan, at position: inout Int
+    ) -> (name: Field, value: Field)? {
+        unsafe headers.withUnsafeBytes { memory in
+            var reader = unsafe FieldReader(memory, from: position)
+            defer { position = reader.position }
+            return try? RecordFields.readHeader(&reader)
+        }
+    }
 }

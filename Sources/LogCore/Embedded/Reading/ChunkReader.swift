@@ -47,21 +47,24 @@ extension PartitionCore {
             guard let region = found.slice.region else { break }
             bytesLeft -= region.count
             step = min(step * 2, maxBytes)
-            let bytes = try Self.bytes(of: region)
+            let bytes = try Self.bytes(of: region, in: ByteStorage(capacity: region.count))
             try decode(bytes, of: region, without: found.aborted, maxRecords, &room, into: &chunk)
-            // A batch that reaches no further would be read for ever.
-            guard chunk.next > before else {
-                throw .damaged(
-                    file: region.file.path, position: region.position,
-                    reason: "no batch here reaches offset \(before)")
-            }
+            try Self.requireProgress(from: before, to: chunk.next, in: region)
         }
         return chunk
     }
 
-    private static func bytes(of region: FileRegion) throws(LogStoreError) -> Bytes {
+    /// A batch that reaches no further would be read for ever.
+    static func requireProgress(from before: Int64, to next: Int64, in region: FileRegion)
+        throws(LogStoreError)
+    {
+        if next <= before { throw region.damage("no batch here reaches offset \(before)") }
+    }
+
+    static func bytes(of region: FileRegion, in buffer: ByteStorage) throws(LogStoreError) -> Bytes
+    {
         do throws(FileError) {
-            return try region.file.read(count: region.count, at: region.position)
+            return try region.file.read(count: region.count, at: region.position, into: buffer)
         } catch {
             throw LogStoreError(error)
         }
@@ -83,9 +86,7 @@ extension PartitionCore {
                     try decode(batch, maxRecords, &room, into: &chunk)
                 }
             } catch {
-                throw .damaged(
-                    file: region.file.path, position: region.position + position,
-                    reason: error.description)
+                throw region.damage(error.description, at: position)
             }
         }
     }
@@ -108,9 +109,16 @@ extension PartitionCore {
     }
 }
 
+extension FileRegion {
+    /// - Parameter place: counts from the region's start.
+    func damage(_ reason: String, at place: Int = 0) -> LogStoreError {
+        .damaged(file: file.path, position: position + place, reason: reason)
+    }
+}
+
 extension RecordBatchHeader {
     /// Whether no reader sees the batch's records: a marker, or part of an aborted transaction.
-    fileprivate func isVoid(_ aborted: [AbortedTransaction]) -> Bool {
+    func isVoid(_ aborted: [AbortedTransaction]) -> Bool {
         if attributes.isControl { return true }
         guard attributes.isTransactional else { return false }
         return aborted.contains { transaction in

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Reads records of one partition or several, chunk by chunk: the part that all ways of reading
 /// share. Blocks on the disk.
 ///
@@ -68,6 +70,20 @@ struct RecordPuller: Sendable {
             if !chunk.records.isEmpty { return chunk.records }
         }
         return []
+    }
+
+    /// Lends the records up to the present end.
+    consuming func lend(_ visit: LentRecord.Visitor) throws {
+        if let failure { throw failure }
+        try resolveStart()
+        var buffer = ByteStorage(capacity: Self.chunkBytes)
+        while !places.isEmpty {
+            places = try places.compactMap { place in
+                guard let next = place.next, let end = place.bound, next < end else { return nil }
+                let after = try place.partition.lendChunk(of: next..<end, &buffer, visit)
+                return Place(partition: place.partition, next: after, bound: end)
+            }
+        }
     }
 
     private mutating func resolveStart() throws(LogStoreError) {

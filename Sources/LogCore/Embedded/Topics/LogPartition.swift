@@ -87,6 +87,13 @@ public struct LogPartition: Sendable {
         LogReader(puller(.position(position), stopsAtEnd: false))
     }
 
+    /// As `Topic.forEachRecord`, for this partition.
+    public func forEachRecord(from position: ReadPosition = .earliest, _ visit: LentRecord.Visitor)
+        throws
+    {
+        try puller(.position(position), stopsAtEnd: true).lend(visit)
+    }
+
     /// The records from `position` up to the end as it is when the first is asked for. All of them, or
     /// a throw.
     public func records(from position: ReadPosition = .earliest) -> RecordStream {

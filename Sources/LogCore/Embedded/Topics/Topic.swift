@@ -113,6 +113,16 @@ public struct Topic: Sendable {
         LogReader(puller(.position(position), stopsAtEnd: false))
     }
 
+    /// Lends each record from `position` up to the present end: the quickest way to read. Partitions
+    /// take turns. Blocks on the disk. `visit` runs on this thread, and may use the store.
+    ///
+    /// - Throws: what `visit` throws, which ends the reading, and what `LogReader.next` throws.
+    public func forEachRecord(from position: ReadPosition = .earliest, _ visit: LentRecord.Visitor)
+        throws
+    {
+        try puller(.position(position), stopsAtEnd: true).lend(visit)
+    }
+
     /// The records from `position` up to the end as it is when the first is asked for. All of them, or
     /// a throw.
     public func records(from position: ReadPosition = .earliest) -> RecordStream {
