@@ -152,6 +152,17 @@ import Testing
 }
 
 @Suite("Maps that share") struct SharedMapTests {
+    @Test("a map that was large once equals a small one with the same entries")
+    func shrunk() {
+        var (small, shrunk) = (SharedMap<Int, Int>(), SharedMap<Int, Int>())
+        for key in 0..<1000 { shrunk[key] = key }
+        for key in 1..<1000 { shrunk[key] = nil }
+        small[0] = 0
+        #expect(small == shrunk)
+        small[0] = 1
+        #expect(small != shrunk)
+    }
+
     @Test("a map behaves like a dictionary with sorted keys, and its copies stay as they were")
     func likeDictionary() {
         let random = SeededRandom(seed: 5)

@@ -1,6 +1,7 @@
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
+import Synchronization
 import Testing
 
 private let few = ["offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2"]
@@ -44,6 +45,25 @@ struct TransactionTests {
             let values = try client.committedValues("t", partition: partition).values
             #expect(values == ["true-\(partition)", "true-\(partition)"])
         }
+    }
+
+    @Test("a marker that no other replica has is on disk before its transaction is over")
+    func markerSyncs() throws {
+        let disk = HeldDisk(holding: "t-0")
+        let fixture = try BrokerFixture(few, files: disk)
+        try fixture.connect().createTopic(
+            "t")
+        let producer = TransactionalClient("id", timeout: 60_000, isSecondGeneration: false) { _ in
+            try fixture.connect()
+        }
+        #expect(try producer.begin() == 0)
+        #expect(try producer.send(["a"], to: "t") == 0)
+        let before = disk.syncs.load(ordering: .relaxed)
+        #expect(try producer.end(commit: true) == 0)
+        // The next transaction begins when the markers are acknowledged.
+        try eventually { try producer.add("t", [0]) == 0 }
+        let syncs = disk.syncs.load(ordering: .relaxed) - before
+        #expect(syncs == 1)
     }
 
     @Test("a second producer with the same id ends the first one's transaction, and fences it")

@@ -2,17 +2,20 @@
 ///
 /// A copy costs a few words. Changing a copy of a map of n entries duplicates one shard (about
 /// n/256 entries) and one run of keys (at most `SortedKeys.runLimit`), not the whole, so that a new
-/// image of a big cluster is cheap while readers still hold the old one. A lookup is two hashes.
+/// image of a big cluster is cheap while readers still hold the old one. A lookup is two hashes,
+/// and one in a map that has always been small, which has one shard.
 /// Iteration follows `<` of the keys and is therefore the same in every process.
 @usableFromInline
 package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>: Sendable {
     private static var shardCount: Int { 256 }
+    /// Entries that one shard alone may have.
+    private static var smallCount: Int { 32 }
 
     @usableFromInline var shards: [[Key: Value]]
     private var order = SortedKeys<Key>()
 
     package init() {
-        shards = Array(repeating: [:], count: Self.shardCount)
+        shards = [[:]]
     }
 
     package var count: Int { order.count }
@@ -26,18 +29,26 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
         order.lazy.compactMap { self[$0] }
     }
 
-    @inlinable static func shard(of key: Key) -> Int {
+    @inlinable func shard(of key: Key) -> Int {
+        if shards.count == 1 { return 0 }
         // The upper bits: a shard's own table goes by the lower ones.
-        Int(truncatingIfNeeded: UInt(bitPattern: key.hashValue) >> (UInt.bitWidth - 8))
+        return Int(truncatingIfNeeded: UInt(bitPattern: key.hashValue) >> (UInt.bitWidth - 8))
+    }
+
+    private mutating func split() {
+        let entries = shards[0]
+        shards = Array(repeating: [:], count: Self.shardCount)
+        for (key, value) in entries { shards[shard(of: key)][key] = value }
     }
 
     @usableFromInline package subscript(key: Key) -> Value? {
         // Compiled for its caller's types: each request looks up a topic.
-        @inlinable get { shards[Self.shard(of: key)][key] }
+        @inlinable get { shards[shard(of: key)][key] }
         set {
-            let shard = Self.shard(of: key)
+            let shard = shard(of: key)
             if let newValue {
                 if shards[shard].updateValue(newValue, forKey: key) == nil { order.insert(key) }
+                if shards.count == 1, count > Self.smallCount { split() }
             } else if shards[shard].removeValue(forKey: key) != nil {
                 order.remove(key)
             }
@@ -48,7 +59,7 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
     package mutating func update<Result, Failure: Error>(
         _ key: Key, _ body: (inout Value) throws(Failure) -> Result
     ) throws(Failure) -> Result? {
-        let shard = Self.shard(of: key)
+        let shard = shard(of: key)
         guard let index = shards[shard].index(forKey: key) else { return nil }
         return try body(&shards[shard].values[index])
     }
@@ -57,7 +68,9 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
 extension SharedMap: Equatable where Value: Equatable {
     /// Costs nothing for shards that both share.
     @usableFromInline package static func == (left: Self, right: Self) -> Bool {
-        left.count == right.count && left.shards == right.shards
+        if left.count != right.count { return false }
+        if left.shards.count == right.shards.count { return left.shards == right.shards }
+        return left.keys.allSatisfy { left[$0] == right[$0] }
     }
 }
 

@@ -37,6 +37,8 @@ package final class Broker: Sendable {
 
     /// What the broker knows of its cluster.
     package var image: MetadataImage { member.feed.image }
+    /// Of the last record in `image`.
+    package var metadataOffset: Offset { member.feed.offset }
 
     /// Returns when the broker answers requests. Where it throws, log directories are as clean as
     /// they were; the caller shuts the network down.

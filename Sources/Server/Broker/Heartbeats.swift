@@ -73,7 +73,7 @@ final class Heartbeats: @unchecked Sendable {
 
     private var request: BrokerHeartbeatRequest {
         var request = BrokerHeartbeatRequest(
-            node, epoch, applied: member.feed.image.provenance.offset)
+            node, epoch, applied: member.feed.offset)
         request.offlineLogDirs = offline()
         return request
     }

@@ -12,6 +12,9 @@ final class Housekeeping: Sendable {
     private let publication: Publication
     private let allOffline: @Sendable () -> Void
     private let isStopped = Atomic<Bool>(false)
+    private let isRetryDue = Atomic<Bool>(false)
+    /// Delay before making a log again after the disk was full.
+    private static let retryMilliseconds: Int64 = 3000
 
     /// - Parameter allOffline: called when no log directory can be used any more.
     init(
@@ -25,8 +28,26 @@ final class Housekeeping: Sendable {
         self.allOffline = allOffline
     }
 
-    func start() { loop.execute { [self] in scheduleNext() } }
+    func start() {
+        loop.execute { [self] in scheduleNext() }
+        publication.whenRoomLacks { [weak self] in self?.retrySoon() }
+    }
+
     func stop() { isStopped.store(true, ordering: .relaxed) }
+
+    /// A partition whose leader has no log is offline, so it does not wait for the interval.
+    private func retrySoon() {
+        if isRetryDue.exchange(true, ordering: .relaxed) { return }
+        loop.execute { [self] in
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.retryMilliseconds)) { [self] in
+                isRetryDue.store(false, ordering: .relaxed)
+                if isStopped.load(ordering: .relaxed) { return }
+                _ = storage.world.background.submit(to: .maintenance) { [self] in
+                    publication.retry()
+                }
+            }
+        }
+    }
 
     private func scheduleNext() {
         if isStopped.load(ordering: .relaxed) { return }

@@ -169,6 +169,9 @@ extension Partition {
 
     /// Calls `body` once when the records of an append may be acknowledged (nil) or will not be, from any
     /// thread, maybe this one.
+    ///
+    /// What awaits no replica is synced. For markers this matters: if a power cut took one after its
+    /// coordinator had noted the end, the transaction would stay open for ever.
     func whenAcknowledged(
         _ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void
     ) {

@@ -12,6 +12,7 @@ final class Publication: Sendable {
     private let log: any LogSink
     private let useSettings: @Sendable (BrokerConfiguration) -> Void
     private let isPublishing = Mutex(())
+    private let lackObserver = Mutex<@Sendable () -> Void>({})
 
     /// - Parameter useSettings: called with the broker's settings when some were changed while it
     ///   runs.
@@ -31,6 +32,7 @@ final class Publication: Sendable {
             let before = partitions.view.now.settings
             partitions.apply(image, changes)
             coordinators.apply()
+            reportLack()
             if !changes.hasBrokerSettings { return }
             let settings = partitions.view.now.settings
             for line in settings.warnings(after: before) { log(.warn, line) }
@@ -46,10 +48,24 @@ final class Publication: Sendable {
         }
     }
 
+    /// Calls `body` now and after each change, if a replica has no log for want of room.
+    func whenRoomLacks(_ body: @escaping @Sendable () -> Void) {
+        lackObserver.withLock { $0 = body }
+        reportLack()
+    }
+
+    private func reportLack() {
+        let lacksRoom = partitions.view.now.replicas.problems.values.contains {
+            if case .log(.io(let error)) = $0 { error.isNoSpace } else { false }
+        }
+        if lacksRoom { lackObserver.withLock { $0 }() }
+    }
+
     /// Tries again what could not be opened, as on a disk that was full.
     func retry() {
         isPublishing.withLock { _ in
             if partitions.retry() { coordinators.apply() }
+            reportLack()
         }
     }
 }

@@ -150,6 +150,9 @@ final class MetadataFeed: Sendable {
     /// The metadata as far as this process has acted on it.
     var image: MetadataImage { latest.withLock { $0 } }
 
+    /// Of the last record in `image`, without a copy of that.
+    var offset: Offset { latest.withLock { $0.provenance.offset } }
+
     /// From here on `body` gets each image that this process has acted on, and the one before. Before the
     /// feed runs.
     func follow(_ body: @escaping Follow) { followers.withLock { $0.append(body) } }

@@ -28,6 +28,7 @@ final class AnswerRules: Sendable {
     let maximumMemory: Int
     /// nil: all on the loop.
     let background: (any BackgroundWork)?
+    let hasBackground: Bool
     /// nil: everybody may do everything.
     let access: AccessGuard?
     /// nil: quotas do not count here.
@@ -44,6 +45,7 @@ final class AnswerRules: Sendable {
         self.maximumMemory = maximumMemory
         self.maximumElements = maximumElements
         self.background = background
+        hasBackground = background != nil
         self.access = access
         self.throttles = throttles
         self.peerLog = peerLog

@@ -58,8 +58,7 @@ final class Route: Sendable {
             // What follows the body is passed over, as Kafka does: librdkafka sends a few bytes
             // too many when it asks for all topics.
             var request = try Handler.Request(from: &reader, version: head.version)
-            if slot == nil, rules.background != nil, handler.isLarge(request, version: head.version)
-            {
+            if slot == nil, rules.hasBackground, handler.isLarge(request, version: head.version) {
                 throw DecodeError(.tooManyElements, at: 0)
             }
             if usage != nil, !Handler.isMetered(request, version: head.version) { usage = nil }
@@ -148,7 +147,7 @@ final class RequestRouter: ConnectionHandler, Sendable {
             }
             reader = ByteReader(frame, elements: rules.maximumElements)
             let header = try RequestHeader(from: &reader)
-            if rules.background != nil { reader.elementsLeft = route.elementsOnLoop }
+            if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
             let head = RequestHead(
                 apiKey: key, version: version, correlationID: header.correlationId,
                 clientID: header.clientId, principal: principal)
@@ -172,7 +171,7 @@ final class RequestRouter: ConnectionHandler, Sendable {
     /// The longest request of a client; nil for what its listener allows. A controller does everything on the quorum's loop,
     /// so only nodes may ask it much.
     func frameLimit(for principal: Principal, on connection: any Connection) -> Int? {
-        guard rules.background == nil, let access = rules.access else { return nil }
+        guard !rules.hasBackground, let access = rules.access else { return nil }
         return access.isNode(principal, at: connection.peerAddress) ? nil : 32 << 10
     }
 

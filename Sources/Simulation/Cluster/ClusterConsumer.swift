@@ -129,6 +129,9 @@ final class ClusterConsumer: @unchecked Sendable {
         }
         switch ErrorCode(rawValue: data.errorCode) {
         case .noError: break
+        case .offsetOutOfRange
+        where link.isDeposed(link.known[partition]?.leader ?? -1, asLeaderOf: partition):
+            return tryAgain()
         case let code? where code.mayHaveMoved: return tryAgain()
         case let code:
             return judge.accuse(

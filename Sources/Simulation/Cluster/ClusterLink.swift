@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -17,6 +18,7 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
     let topic: ReplicatedTopic
     let loop: any EventLoop
     private let links: [ClientLink]
+    private let nodes: [SimulatedNode]
     private let judge: Judge
     private var random: SeededRandom
     /// By partition; nil where nothing is known.
@@ -29,6 +31,7 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
     init(_ name: String, of topic: ReplicatedTopic, in scene: ClusterScene, seed: UInt64) {
         self.topic = topic
         judge = scene.judge
+        nodes = scene.nodes
         loop = scene.clients.loops[0]
         random = SeededRandom(seed: seed)
         known = topic.histories.map { _ in nil }
@@ -67,6 +70,13 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
         ask(
             known[partition]?.leader ?? -1, request, version: version, mayAskOthers: false,
             answer: answer)
+    }
+
+    /// A leader that was deposed, and has not heard of it, may call an offset out of range that was read
+    /// at its successor. Kafka's consumers know the epoch of their offset, and do not ask it (KIP-320).
+    func isDeposed(_ node: Int32, asLeaderOf index: Int) -> Bool {
+        let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(Int32(index)))
+        return nodes.image?.partition(partition)?.leader.rawValue != node
     }
 
     /// Asks a node. Where there is none of that id the request fails at once.

@@ -50,7 +50,8 @@ final class ClusterScene: ClientScene {
     }
 
     func somethingHappened() {
-        guard let image = nodes.image, image.provenance.offset != metadataOffset else { return }
+        guard nodes.contains(where: { $0.metadataOffset > metadataOffset }), let image = nodes.image
+        else { return }
         metadataOffset = image.provenance.offset
         metadata?.note(image)
         whenMetadataChanges(image)

@@ -94,15 +94,20 @@ final class PassingTopic: @unchecked Sendable {
         }
     }
 
-    private func delete() {
-        link.askAnyone(DeleteTopicsRequest(Self.name), version: 5) { [weak self] result in
+    /// By id: a request by name that a broker forwards a second time deletes the next topic, as in Kafka.
+    private func delete(_ id: UUID128) {
+        var topic = DeleteTopicsRequest.DeleteTopicState()
+        (topic.name, topic.topicId) = (nil, id)
+        var request = DeleteTopicsRequest()
+        (request.topics, request.timeoutMs) = ([topic], 10_000)
+        link.askAnyone(request, version: 6) { [weak self] result in
             guard let self else { return }
             let code = try? result.get().responses.first?.errorCode
             switch code.flatMap({ ErrorCode(rawValue: $0) }) {
-            case .noError, .unknownTopicOrPartition: begin()
+            case .noError, .unknownTopicId: begin()
             default:
                 accuse(code, "deleting it")
-                later { $0.delete() }
+                later { $0.delete(id) }
             }
         }
     }
@@ -181,7 +186,7 @@ final class PassingTopic: @unchecked Sendable {
             // A new leader does not know yet what the last one committed.
             if data.highWatermark < acknowledgedEnd { return later { $0.look() } }
             check(data, expected)
-            later { $0.delete() }
+            later { $0.delete(id) }
         }
     }
 

@@ -15,13 +15,21 @@ internal import ApusServer
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
 final class SimulatedNode: @unchecked Sendable {
-    private struct Run {
+    private final class Run: Sendable {
         let disk: SimulatedDisk
         let lifetime: Lifetime
         let background: SimulatedBackground
         let network: SimulatedNetwork
         /// Something was wrong with its disk: it may fail, give up, and end uncleanly.
         let hadTrouble = Flag()
+
+        init(
+            disk: SimulatedDisk, lifetime: Lifetime, background: SimulatedBackground,
+            network: SimulatedNetwork
+        ) {
+            (self.disk, self.lifetime) = (disk, lifetime)
+            (self.background, self.network) = (background, network)
+        }
     }
     private enum State {
         case down(DiskState)
@@ -51,7 +59,10 @@ final class SimulatedNode: @unchecked Sendable {
     private var agenda: Agenda { fabric.agenda }
 
     /// What its last process that was up knew of the cluster last.
-    private var lastImage: MetadataImage?
+    private var lastImage: MetadataImage? {
+        didSet { lastOffset = lastImage?.provenance.offset ?? .none }
+    }
+    private var lastOffset = Offset.none
     private let clock: NodeClock
     /// Bytes that its files may have; nil for any number.
     private var capacity: Int?
@@ -64,6 +75,12 @@ final class SimulatedNode: @unchecked Sendable {
     var image: MetadataImage? {
         if case .up(_, let broker) = state { return broker.image }
         return lastImage
+    }
+
+    /// Of the last record in `image`.
+    var metadataOffset: Offset {
+        if case .up(_, let broker) = state { return broker.metadataOffset }
+        return lastOffset
     }
 
     static func host(of id: Int) -> String { "node-\(id)" }
@@ -304,8 +321,11 @@ final class SimulatedNode: @unchecked Sendable {
 extension [SimulatedNode] {
     /// The newest that any of them knows of the cluster.
     var image: MetadataImage? {
-        compactMap(\.image).max { $0.provenance.offset < $1.provenance.offset }
+        self.max { $0.metadataOffset < $1.metadataOffset }?.image
     }
+
+    /// Whether all of them know the same.
+    var agree: Bool { allSatisfy { $0.metadataOffset == first?.metadataOffset } }
 }
 
 /// Says of each line which node wrote it.

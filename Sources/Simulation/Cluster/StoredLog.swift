@@ -16,7 +16,8 @@ struct StoredLog {
 
     /// - Parameter directory: the log's own.
     init(_ directory: String, on disk: DiskState) {
-        content = disk.paths.filter { $0.hasPrefix(directory + "/") && $0.hasSuffix(".log") }
+        let prefix = directory + "/"
+        content = disk.paths.filter { $0.hasSuffix(".log") && $0.hasPrefix(prefix) }
             .flatMap { disk.content($0) ?? [] }
     }
 
@@ -37,6 +38,9 @@ struct StoredLog {
         return found
     }
 
-    /// The offset after the last record.
-    var end: Int { Int(batches.last?.end ?? 0) }
+    /// The offset after the last record that recovery keeps, of a log that begins at 0.
+    var end: Int {
+        let batches = batches
+        return batches.first?.start == 0 ? Int(batches.last?.end ?? 0) : 0
+    }
 }

@@ -90,7 +90,7 @@ package struct DiskState: Sendable {
     // MARK: Paths
 
     static func components(_ path: String) -> [Substring] {
-        path.split(separator: "/").filter { $0 != "." }
+        path.utf8.split(separator: UInt8(ascii: "/")).map { Substring($0) }.filter { $0 != "." }
     }
 
     func node(_ components: some Sequence<Substring>) -> Node? {

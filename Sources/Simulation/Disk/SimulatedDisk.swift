@@ -89,13 +89,14 @@ package final class SimulatedDisk: FileSystem {
 
     /// Runs a call that may change something: `body` calls `Core.begin` once it knows that it will.
     func change<Result: Sendable>(
-        _ operation: String, _ path: String, _ body: (inout Core) throws(Refusal) -> Result
+        _ operation: @autoclosure () -> String, _ path: String,
+        _ body: (inout Core) throws(Refusal) -> Result
     ) throws(FileError) -> Result {
         do throws(Refusal) {
             return try call(body)
         } catch {
-            core.withLock { $0.trace?(.debug, "\(operation) \(path): error \(error.code)") }
-            throw FileError(operation: operation, path: path, code: error.code)
+            core.withLock { $0.trace?(.debug, "\(operation()) \(path): error \(error.code)") }
+            throw FileError(operation: operation(), path: path, code: error.code)
         }
     }
 

@@ -48,7 +48,7 @@ final class SimulatedFile: File {
 
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
         // A copy: who wrote may use the memory again.
-        let bytes = Bytes(chunks.flatMap(\.array))
+        let bytes = chunks.count == 1 ? chunks[0].detached : Bytes(chunks.flatMap(\.array))
         if bytes.isEmpty { return }
         try disk.change("write \(bytes.count) bytes at \(position)", path) {
             (core) throws(Refusal) in

@@ -155,10 +155,11 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
             agenda.run(until: limit) { lifetime.isOver ? isDoneAfterEnd() : isDone() }
             return
         }
-        while !lifetime.isOver, !isDone(), agenda.now < limit {
+        thread.poll {
+            if lifetime.isOver || isDone() || agenda.now >= limit { return nil }
             // It looks less often the longer it takes.
             let pause = 1 + min(agenda.now.milliseconds(since: start) / 50, 20)
-            thread.sleep(until: agenda.now.adding(milliseconds: pause))
+            return agenda.now.adding(milliseconds: pause)
         }
     }
 

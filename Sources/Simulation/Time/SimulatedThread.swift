@@ -8,7 +8,9 @@ internal import Synchronization
 ///
 /// States: *new*, *running*, *asleep*, *over*. Inputs: `goOn`, by the agenda; `sleep`, by the job;
 /// `finish`, when its process has ended: from then on it sleeps no more.
-final class SimulatedThread: Sendable {
+///
+/// `@unchecked Sendable`: `nextLook` is touched by whichever of the two threads has the turn.
+final class SimulatedThread: @unchecked Sendable {
     enum Pause: Sendable {
         case asleep(until: MonotonicTime)
         case over
@@ -21,6 +23,8 @@ final class SimulatedThread: Sendable {
     private let job = WakeUp()
     private let agenda = WakeUp()
     private let clock: SimulatedClock
+    /// Set during `poll`.
+    private var nextLook: (() -> MonotonicTime?)?
 
     init(_ clock: SimulatedClock, _ body: @escaping @Sendable () -> Void) {
         self.clock = clock
@@ -78,6 +82,10 @@ final class SimulatedThread: Sendable {
 
     /// Lets the job go on until it sleeps or ends.
     private func goOn() -> Pause {
+        if !mustFinish.load(ordering: .relaxed), let time = nextLook?() {
+            pause.withLock { $0 = .asleep(until: time) }
+            return .asleep(until: time)
+        }
         clock.sleeper = self
         defer { clock.sleeper = nil }
         job.wake()
@@ -94,6 +102,16 @@ final class SimulatedThread: Sendable {
         pause.withLock { $0 = .asleep(until: time) }
         agenda.wake()
         job.sleep()
+    }
+
+    /// Sleeps for as long as `next` names a time. The agenda's thread asks it, which saves waking this one.
+    func poll(_ next: () -> MonotonicTime?) {
+        guard let first = next() else { return }
+        withoutActuallyEscaping(next) { next in
+            nextLook = next
+            sleep(until: first)
+            nextLook = nil
+        }
     }
 
     /// Lets the job come to its end without another pause.

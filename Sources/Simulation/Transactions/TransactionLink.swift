@@ -1,4 +1,3 @@
-internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -18,7 +17,6 @@ final class TransactionLink: @unchecked Sendable {
     }
 
     private let link: ClusterLink
-    private let nodes: [SimulatedNode]
     /// What comes a second time comes over it.
     private let late: ClusterLink
     private var random: SeededRandom
@@ -29,7 +27,6 @@ final class TransactionLink: @unchecked Sendable {
 
     init(_ name: String, of topic: ReplicatedTopic, in scene: ClusterScene, seed: UInt64) {
         random = SeededRandom(seed: seed)
-        nodes = scene.nodes
         link = ClusterLink(name, of: topic, in: scene, seed: random.next())
         late = ClusterLink("\(name)-late", of: topic, in: scene, seed: random.next())
     }
@@ -99,15 +96,10 @@ final class TransactionLink: @unchecked Sendable {
         }
     }
 
-    /// A leader that was deposed, and has not heard of it, may not have got to where others are. A new client
-    /// that asks it for the leader is sent there. Kafka's consumers know the epoch of the offset that was
-    /// committed, and look for a later leader (KIP-320).
     private func isOfDeposed(_ node: Int32, _ addressee: Addressee, _ code: Int16) -> Bool {
         guard case .leader(let index) = addressee, code == ErrorCode.offsetOutOfRange.rawValue
         else { return false }
-        let partition = TopicPartition(
-            topic: link.topic.name, partition: PartitionIndex(Int32(index)))
-        return nodes.image?.partition(partition)?.leader.rawValue != node
+        return link.isDeposed(node, asLeaderOf: index)
     }
 
     private func node(of addressee: Addressee) -> Int32? {

@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -141,6 +142,12 @@ package final class TransactionSeed: TroubledSeed {
     }
 
     private func audit() throws(Violation) {
+        // A leader that has not heard of its successor tells an earlier end.
+        try scene.eventually(within: Self.healing) {
+            let partitions = scene.nodes.image?.topic(named: topic.name)?.partitions ?? []
+            let isWhole = partitions.allSatisfy { $0.isr.count == Self.nodeCount }
+            return isWhole && scene.nodes.agree ? nil : "all replicas are in sync, and know it"
+        }
         for reader in readers { reader.lookForEnd() }
         try scene.eventually(within: Self.healing) {
             readers.first { !$0.isAtEnd }?.standing

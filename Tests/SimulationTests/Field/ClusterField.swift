@@ -37,7 +37,7 @@ final class ClusterField {
         try scene.within(Self.patience, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
         for caller in callers { caller.start() }
         try make(Self.topicName, settings)
-        try until("all are in sync") { try partition().isr.count == 3 && isKnownEverywhere }
+        try until("all are in sync") { try partition().isr.count == 3 && scene.nodes.agree }
     }
 
     deinit { for caller in callers { caller.stop() } }
@@ -53,11 +53,6 @@ final class ClusterField {
             let code = try call(1, request, version: 5)?.topics.first?.errorCode
             return code == 0 || code == ErrorCode.topicAlreadyExists.rawValue
         }
-    }
-
-    private var isKnownEverywhere: Bool {
-        let newest = scene.nodes.image?.provenance.offset
-        return scene.nodes.allSatisfy { $0.image?.provenance.offset == newest }
     }
 
     // MARK: Nodes

@@ -150,7 +150,7 @@ struct FieldTests {
         #expect(try field.readCommitted(from: 5).shown == [5])
     }
 
-    @Test("a topic that is made while the disk is full is served once there is room")
+    @Test("a topic that is made while the disk is full is served soon after there is room")
     func topicMadeOnFullDisk() throws {
         let field = try FieldScene()
         var isUnserved = false
@@ -161,7 +161,7 @@ struct FieldTests {
             isUnserved = try field.make(name) && field.end(of: name) == nil
             if !isUnserved { continue }
             field.scene.broker.repair()
-            for _ in 0..<70 where try field.end(of: name) == nil {
+            for _ in 0..<5 where try field.end(of: name) == nil {
                 try field.scene.pass(milliseconds: 1000)
             }
             #expect(try field.end(of: name) == 0)

@@ -35,7 +35,7 @@ extension ConfigurationKey {
             while a broker runs; here it is read at start only, for a connection keeps its loop.
             """),
         .init(
-            "socket.send.buffer.bytes", .int, default: "102400", limit: .atLeast(-1), .high,
+            "socket.send.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
             "The system's send buffer of each connection; -1 leaves it to the system."),
         .init(
             "socket.receive.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
