@@ -10,7 +10,7 @@ enum CommandLineTool {
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
-        GroupConsumeScenario(), TransactionsScenario(),
+        GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario(), CostsScenario(),
     ]
 
     /// What a name that stands for several scenarios makes them begin with.
@@ -26,7 +26,7 @@ enum CommandLineTool {
           --brokerd PATH    the broker to measure (beside this executable)
         """
 
-    /// Returns the exit status: 0, 1 when a scenario could not be carried out, 2 for a wrong call.
+    /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
     static func run(_ arguments: [String]) -> CInt {
         if arguments.first == "serve" {
             do throws(BenchmarkFailed) {
@@ -87,6 +87,9 @@ enum CommandLineTool {
                 let figures = try scenario.run(bench)
                 for figure in figures { print(Results.line(figure)) }
                 results.add(figures, of: name)
+                if scenario.isTest, figures.contains(where: { $0.isMet == false }) {
+                    status = complain("\(name): over a threshold", status: 1)
+                }
             } catch { status = complain("\(name): \(error)", status: 1) }
         }
         guard let command else { return status }

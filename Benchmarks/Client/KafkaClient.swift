@@ -55,18 +55,20 @@ struct KafkaClient {
         try Self.response(to: Request.self, try socket.receiveFrame(), version: version)
     }
 
-    func createTopic(_ name: String, partitions: Int) throws(BenchmarkFailed) {
-        try createTopics([name], partitions: partitions)
+    func createTopic(_ name: String, partitions: Int, replicas: Int16 = 1) throws(BenchmarkFailed) {
+        try createTopics([name], partitions: partitions, replicas: replicas)
     }
 
     /// Topics with so many partitions each, in one request.
-    func createTopics(_ names: [String], partitions: Int) throws(BenchmarkFailed) {
+    func createTopics(_ names: [String], partitions: Int, replicas: Int16 = 1)
+        throws(BenchmarkFailed)
+    {
         var request = CreateTopicsRequest()
         request.topics = names.map { name in
             var topic = CreateTopicsRequest.CreatableTopic()
             topic.name = name
             topic.numPartitions = Int32(partitions)
-            topic.replicationFactor = 1
+            topic.replicationFactor = replicas
             return topic
         }
         let response = try call(request, version: Self.createTopicsVersion)
@@ -102,9 +104,9 @@ struct KafkaClient {
         return partition
     }
 
-    /// A produce request, acks=1, of one batch.
+    /// A produce request of one batch.
     static func produceFrame(
-        topic: String, partition index: Int32 = 0, _ batch: Bytes
+        topic: String, partition index: Int32 = 0, acks: Int16 = 1, _ batch: Bytes
     ) -> Bytes {
         var partition = ProduceRequest.PartitionProduceData()
         partition.index = index
@@ -113,7 +115,7 @@ struct KafkaClient {
         data.name = topic
         data.partitionData = [partition]
         var request = ProduceRequest()
-        request.acks = 1
+        request.acks = acks
         request.timeoutMs = 30_000
         request.topicData = [data]
         return frame(request, version: produceVersion)

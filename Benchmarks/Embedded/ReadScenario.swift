@@ -13,9 +13,7 @@ struct ReadScenario: Scenario {
         try bench.withDirectory { (path) throws(BenchmarkFailed) in
             let partition = try fill(path + "/store", bench.scaled(2_000_000))
             let log = path + "/store/read-0/00000000000000000000.log"
-            return [
-                try sequential(bench, partition, log), try random(bench, partition, log),
-            ]
+            return try sequential(bench, partition, log) + [try random(bench, partition, log)]
         }
     }
 
@@ -33,7 +31,8 @@ struct ReadScenario: Scenario {
 
     private func sequential(
         _ bench: Workbench, _ partition: LogPartition, _ log: String
-    ) throws(BenchmarkFailed) -> Figure {
+    ) throws(BenchmarkFailed) -> [Figure] {
+        var lent = 0.0
         var ours = 0.0
         var limit = 0.0
         for _ in 0..<bench.rounds {
@@ -61,8 +60,23 @@ struct ReadScenario: Scenario {
                     }
                     precondition(bytes == count * Self.recordBytes, "a record came out changed")
                 })
+            lent = max(
+                lent,
+                try rate { (count) throws in
+                    var bytes = 0
+                    try partition.forEachRecord { _, _, value, _ in
+                        bytes += value?.byteCount ?? 0
+                        count += 1
+                    }
+                    precondition(bytes == count * Self.recordBytes, "a record came out changed")
+                })
         }
-        return Figure(what: "one after another", unit: "records/s", ours: ours, limit: limit)
+        return [
+            Figure(what: "one after another", unit: "records/s", ours: ours, limit: limit),
+            Figure(
+                what: "lent by forEachRecord", unit: "records/s", ours: lent, limit: limit,
+                budget: .atLeast(13e6)),
+        ]
     }
 
     private func random(

@@ -113,7 +113,7 @@ struct GroupLoadScenario: Scenario {
             guard response.topics.first?.partitions.first?.committedOffset == offset else {
                 throw BenchmarkFailed("not the offset that was committed: \(response)")
             }
-            let milliseconds = (monotonicSeconds() - broker.startedAt) * 1000
+            let milliseconds = (monotonicSeconds() - broker.process.startedAt) * 1000
             let resident = broker.process.residentBytes
             try broker.stop()
             return (milliseconds, resident)

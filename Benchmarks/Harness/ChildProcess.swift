@@ -4,12 +4,16 @@ internal import Glibc
 /// A process that this one started. It is killed with the last reference, if it still runs.
 final class ChildProcess {
     let pid: pid_t
+    /// The file that takes its standard error.
+    let errors: String
+    /// By `monotonicSeconds`.
+    let startedAt = monotonicSeconds()
     private let output: CInt
     private var pending: [UInt8] = []
     private var hasEnded = false
 
-    /// - Parameter errors: the file that takes its standard error.
     init(_ path: String, _ arguments: [String], errors: String) throws(BenchmarkFailed) {
+        self.errors = errors
         var pipes: [CInt] = [0, 0]
         guard unsafe pipe(&pipes) == 0 else { throw BenchmarkFailed("no pipe: \(lastError())") }
         for end in pipes { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -25,7 +29,7 @@ final class ChildProcess {
         unsafe argv.append(nil)
         defer { for index in unsafe argv.indices { unsafe free(argv[index]) } }
         var pid = pid_t()
-        let code = unsafe posix_spawn(&pid, path, &actions, nil, &argv, environ)
+        let code = unsafe posix_spawnp(&pid, path, &actions, nil, &argv, environ)
         close(pipes[1])
         output = pipes[0]
         self.pid = pid
@@ -65,7 +69,8 @@ final class ChildProcess {
         return wait()
     }
 
-    private func wait() -> CInt? {
+    /// Waits for its end; returns as `stop` does.
+    func wait() -> CInt? {
         var status: CInt = 0
         while unsafe waitpid(pid, &status, 0) < 0 && errno == EINTR {}
         hasEnded = true
@@ -137,16 +142,13 @@ func readStatusFile(_ path: String) -> String? {
 final class Served {
     let process: ChildProcess
     let port: UInt16
-    /// When it was started, by `monotonicSeconds`.
-    let startedAt: Double
 
-    init(starting path: String, _ arguments: [String], errors: String) throws(BenchmarkFailed) {
-        startedAt = monotonicSeconds()
-        process = try ChildProcess(path, arguments, errors: errors)
+    init(_ process: ChildProcess) throws(BenchmarkFailed) {
+        self.process = process
         guard let line = process.readLine(), line.hasPrefix("ready "),
             let address = line.split(separator: " ").dropFirst().first,
             let port = address.split(separator: ":").last.flatMap({ UInt16($0) })
-        else { throw BenchmarkFailed("\(path) did not get ready; see \(errors)") }
+        else { throw BenchmarkFailed("not ready: \(readStatusFile(process.errors) ?? "")") }
         self.port = port
     }
 

@@ -21,7 +21,7 @@ struct Results {
         return line
     }
 
-    /// Replaces the file; the command says what was run and so what the table leaves out.
+    /// Replaces what the file has before its first section. The command says what was run.
     func write(command: String) throws(BenchmarkFailed) {
         var text = """
             # Results
@@ -43,6 +43,11 @@ struct Results {
             text += "| " + cells.joined(separator: " | ") + " |\n"
         }
         do throws(FileError) {
+            let before = try PosixFileSystem().readAll(Self.path, limit: 1 << 20).text ?? ""
+            let sections = before.split(separator: "\n", omittingEmptySubsequences: false).drop {
+                !$0.hasPrefix("## ")
+            }
+            text += "\n" + sections.joined(separator: "\n")
             let file = try PosixFileSystem().open(Self.path, .replace)
             try file.write(Bytes(text), at: 0)
         } catch { throw BenchmarkFailed("\(error)") }

@@ -5,7 +5,13 @@ protocol Scenario: Sendable {
     var name: String { get }
     /// A line for `list`.
     var summary: String { get }
+    /// Whether a budget that is not met fails the run.
+    var isTest: Bool { get }
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure]
+}
+
+extension Scenario {
+    var isTest: Bool { false }
 }
 
 /// One row of the table.

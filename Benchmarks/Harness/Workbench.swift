@@ -56,20 +56,30 @@ struct Workbench: Sendable {
     /// Starts one of the limit loops in a process of its own.
     func startLimit(_ arguments: [String], in directory: String) throws(BenchmarkFailed) -> Served {
         try Served(
-            starting: Self.executable, ["serve"] + arguments, errors: directory + "/limit.log")
+            ChildProcess(Self.executable, ["serve"] + arguments, errors: directory + "/limit.log"))
     }
 
     /// Starts a broker that keeps its data in `directory`.
     func startBroker(in directory: String, _ overrides: [String] = [])
         throws(BenchmarkFailed) -> Served
     {
+        try Served(spawnBroker(in: directory, overrides))
+    }
+
+    /// The same, without waiting until it is ready.
+    ///
+    /// - Parameter tool: a command that runs it.
+    func spawnBroker(in directory: String, _ overrides: [String], under tool: [String] = [])
+        throws(BenchmarkFailed) -> ChildProcess
+    {
         do throws(FileError) { try PosixFileSystem().createDirectory(directory) } catch {
             throw BenchmarkFailed("\(error)")
         }
         let settings =
             ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + overrides
-        return try Served(
-            starting: broker, settings.flatMap { ["--override", $0] },
+        let command = tool + [broker] + settings.flatMap { ["--override", $0] }
+        return try ChildProcess(
+            command[0], Array(command.dropFirst()),
             errors: directory + "/brokerd.log")
     }
 
@@ -101,8 +111,10 @@ func monotonicSeconds() -> Double {
     Double(PosixClock().monotonic().nanoseconds) / 1e9
 }
 
-func pause(milliseconds: Int) {
-    let microseconds = UInt32(clamping: milliseconds * 1000)
+func pause(milliseconds: Int) { pause(seconds: Double(milliseconds) / 1000) }
+
+func pause(seconds: Double) {
+    let microseconds = UInt32(clamping: Int(seconds * 1e6))
     // A signal would only make the pause shorter.
     _ = usleep(microseconds)
 }

@@ -21,6 +21,9 @@ enum LimitServer {
             try ReplyServer.run(
                 listener: try listen(backlog: 4096), size: numbers[0], reply: numbers[1])
         case ("network", 0): try NetworkServer.run(path: arguments[1])
+        case ("embedded", 3):
+            try CostsScenario.embed(
+                in: arguments[1], appends: numbers[0], reads: numbers[1], loans: numbers[2])
         default: throw BenchmarkFailed("no such limit loop: \(arguments)")
         }
     }
@@ -39,6 +42,23 @@ enum LimitServer {
 
     /// Listens on a free port and says which.
     private static func listen(backlog: CInt) throws(BenchmarkFailed) -> CInt {
+        let (listener, port) = try listenOnFreePort(backlog: backlog)
+        say("ready LIMIT://127.0.0.1:\(port)")
+        return listener
+    }
+
+    /// Ports that nobody listens on at the moment.
+    static func freePorts(_ count: Int) throws(BenchmarkFailed) -> [UInt16] {
+        let taken = try (0..<count).map { (_) throws(BenchmarkFailed) in
+            try listenOnFreePort(backlog: 1)
+        }
+        for (listener, _) in taken { close(listener) }
+        return taken.map(\.port)
+    }
+
+    private static func listenOnFreePort(backlog: CInt) throws(BenchmarkFailed) -> (
+        listener: CInt, port: UInt16
+    ) {
         let listener = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         let bound = unsafe loopback(0).withSockaddr { unsafe bind(listener, $0, $1) }
         guard bound == 0, Glibc.listen(listener, backlog) == 0 else {
@@ -51,8 +71,7 @@ enum LimitServer {
                 _ = unsafe getsockname(listener, $0, &length)
             }
         }
-        say("ready LIMIT://127.0.0.1:\(UInt16(bigEndian: address.sin_port))")
-        return listener
+        return (listener, UInt16(bigEndian: address.sin_port))
     }
 
     /// Listens on a free port, says which, and returns the first connection.

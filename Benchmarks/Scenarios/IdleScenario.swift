@@ -32,7 +32,7 @@ struct IdleScenario: Scenario {
         try broker.stop()
         return [
             Figure(
-                what: "resident memory", unit: "MB", ours: resident / 1e6, budget: .atMost(12)),
+                what: "resident memory", unit: "MB", ours: resident / 1e6, budget: .atMost(8)),
             Figure(
                 what: "wake-ups", unit: "1/s", ours: woken / Double(Self.watchedSeconds),
                 budget: .atMost(2)),

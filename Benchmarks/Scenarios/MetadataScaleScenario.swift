@@ -40,10 +40,10 @@ struct MetadataScaleScenario: Scenario {
                     try client.createTopic("after", partitions: 1)
                     break
                 } catch {
-                    if monotonicSeconds() > started.startedAt + 60 { throw error }
+                    if monotonicSeconds() > started.process.startedAt + 60 { throw error }
                 }
             }
-            let start = (monotonicSeconds() - started.startedAt) * 1000
+            let start = (monotonicSeconds() - started.process.startedAt) * 1000
             try started.stop()
             return [
                 Figure(
@@ -75,8 +75,9 @@ struct MetadataScaleScenario: Scenario {
             "broker.session.timeout.ms=2000000000",
         ]
         return try Served(
-            starting: bench.broker, settings.flatMap { ["--override", $0] },
-            errors: directory + "/controller.log")
+            ChildProcess(
+                bench.broker, settings.flatMap { ["--override", $0] },
+                errors: directory + "/controller.log"))
     }
 
     /// The median time of making a small topic.

@@ -71,14 +71,15 @@ final class TopicLoader {
     /// - Parameter partition: of a topic that there is; nil for partition 0 of a new one.
     init(
         _ broker: Served, topic: String, partition: Int32? = nil, batchBytes: Int,
-        value: Int = 1000, compression: Compression = .none
+        value: Int = 1000, compression: Compression = .none, acks: Int16 = 1
     ) throws(BenchmarkFailed) {
         batch = try KafkaClient.batch(bytes: batchBytes, value: value, compression: compression)
         // The header's record count.
         recordsABatch = Int64(batch.load(at: 57, as: Int32.self))
         let client = KafkaClient(socket: try broker.connect())
         if partition == nil { try client.createTopic(topic, partitions: 1) }
-        let frame = KafkaClient.produceFrame(topic: topic, partition: partition ?? 0, batch)
+        let frame = KafkaClient.produceFrame(
+            topic: topic, partition: partition ?? 0, acks: acks, batch)
         let answer = try client.produceFirst(frame)
         endOffset = recordsABatch
         pipeline = Pipeline(

@@ -22,7 +22,7 @@ struct StartupScenario: Scenario {
                 let socket = try served.connect()
                 try socket.send(frame)
                 try socket.discard(64)
-                return (monotonicSeconds() - served.startedAt) * 1000
+                return (monotonicSeconds() - served.process.startedAt) * 1000
             }
         }
         let empty = try bench.best { () throws(BenchmarkFailed) in
@@ -31,14 +31,14 @@ struct StartupScenario: Scenario {
                 let client = KafkaClient(socket: try broker.connect())
                 try client.createTopic(Self.topic, partitions: 1)
                 _ = try client.produceFirst(frame)
-                let milliseconds = (monotonicSeconds() - broker.startedAt) * 1000
+                let milliseconds = (monotonicSeconds() - broker.process.startedAt) * 1000
                 try broker.stop()
                 return milliseconds
             }
         }
         return [
             Figure(
-                what: "empty directory", unit: "ms", ours: empty, limit: bare, budget: .atMost(15)),
+                what: "empty directory", unit: "ms", ours: empty, limit: bare, budget: .atMost(8)),
             Figure(
                 what: "\(Self.partitions) partitions after a clean stop", unit: "ms",
                 ours: try restarting(bench, frame), limit: bare, budget: .atMost(100)),
@@ -55,7 +55,7 @@ struct StartupScenario: Scenario {
             return try bench.best { () throws(BenchmarkFailed) in
                 let broker = try bench.startBroker(in: directory)
                 _ = try KafkaClient(socket: try broker.connect()).produceFirst(frame)
-                let milliseconds = (monotonicSeconds() - broker.startedAt) * 1000
+                let milliseconds = (monotonicSeconds() - broker.process.startedAt) * 1000
                 try broker.stop()
                 return milliseconds
             }

@@ -1,0 +1,163 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+internal import LogCore
+
+/// What one operation costs, counted by valgrind: no clock is read, so a busy machine gives the same.
+///
+/// A process runs once without the operation and once with many. The difference is theirs.
+/// Requests are sent a hundred at a time. The thresholds keep what was reached; they are no goals.
+struct CostsScenario: Scenario {
+    let name = "costs"
+    let summary = "instructions, allocations and bytes of one operation, against thresholds"
+    let isTest = true
+
+    private enum Operation: String, CaseIterable {
+        case produce = "a produce of 100 bytes"
+        case fetch = "a fetch of one batch"
+        case commit = "a commit of one offset"
+        case append = "an embedded append"
+        case read = "an embedded read by offset"
+        case lend = "a batch of one record, lent"
+
+        /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
+        var thresholds: [Double] {
+            switch self {
+            case .produce: [19_900, 7.6, 630]
+            case .fetch: [25_400, 16.6, 1650]
+            case .commit: [81_300, 44, 5450]
+            case .append: [6550, 2.1, 240]
+            case .lend: [0, 0, 0]
+            case .read: [4500, 3.1, 330]
+            }
+        }
+
+        var isEmbedded: Bool { Self.embedded.contains(self) }
+        static let embedded: [Self] = [.append, .read, .lend]
+    }
+
+    private static let units = ["instructions", "allocations", "bytes"]
+    private static let (blocks, blockSize) = (40, 100)
+
+    func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
+        let (broker, store) = (try count(.produce, 0, bench), try count(.append, 0, bench))
+        var figures: [Figure] = []
+        for operation in Operation.allCases {
+            let totals = try count(operation, Self.blocks, bench)
+            for (index, unit) in Self.units.enumerated() {
+                let more = totals[index] - (operation.isEmbedded ? store : broker)[index]
+                figures.append(
+                    Figure(
+                        what: operation.rawValue, unit: unit,
+                        ours: more / Double(Self.blocks * Self.blockSize),
+                        budget: .atMost(operation.thresholds[index])))
+            }
+        }
+        return figures
+    }
+
+    /// What a whole process takes, in the order of `units`.
+    private func count(_ operation: Operation, _ blocks: Int, _ bench: Workbench)
+        throws(BenchmarkFailed) -> [Double]
+    {
+        var counts: [Double] = []
+        // They say "Collected : 1234" and "Total: 1,234 bytes in 56 blocks".
+        for (tool, label) in [("callgrind", "Collected"), ("dhat", "Total:")] {
+            let report = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+                let command = [
+                    "env", "SWIFT_DETERMINISTIC_HASHING=1", "valgrind", "--tool=\(tool)",
+                    "--num-callers=1",
+                    "--\(tool)-out-file=/dev/null", "--log-file=\(directory)/report",
+                ]
+                try (operation.isEmbedded ? runStore : runBroker)(
+                    operation, blocks, command, directory, bench)
+                return readStatusFile(directory + "/report") ?? ""
+            }
+            let words = report.split(separator: "\n").map { $0.split(separator: " ") }.first {
+                $0.contains { $0 == label }
+            }
+            counts += (words ?? []).compactMap { Double(String($0.filter { $0 != "," })) }
+                .reversed()
+        }
+        guard counts.count == Self.units.count, !counts.contains(0) else {
+            throw BenchmarkFailed("valgrind counted \(counts), expected were \(Self.units)")
+        }
+        return counts
+    }
+
+    private func runBroker(
+        _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String,
+        _ bench: Workbench
+    ) throws(BenchmarkFailed) {
+        let settings = ["num.network.threads=1", "offsets.topic.num.partitions=1"]
+        let broker = try Served(bench.spawnBroker(in: directory, settings, under: tool))
+        let client = KafkaClient(socket: try broker.connect())
+        try client.createTopic("t", partitions: 1)
+        let produce = KafkaClient.produceFrame(
+            topic: "t", try KafkaClient.batch(bytes: 0, value: 100))
+        _ = try client.produceFirst(produce)
+        var commit = OffsetCommitRequest()
+        (commit.groupId, commit.topics) = ("g", [.init("t", partitions: 0..<1, offset: 1)])
+        try client.findCoordinator(of: "g")
+        while KafkaClient.notYet.contains(
+            try client.call(commit, version: KafkaClient.commitVersion).firstError)
+        {}
+        let frame =
+            switch operation {
+            case .fetch: KafkaClient.fetchFrame(topic: "t", from: 0, bytes: 1000)
+            case .commit: KafkaClient.frame(commit, version: KafkaClient.commitVersion)
+            default: produce
+            }
+        let block = Bytes(Array(repeatElement(frame.array, count: Self.blockSize).joined()))
+        for _ in 0..<blocks {
+            try client.socket.send(block)
+            for _ in 0..<Self.blockSize {
+                if try !succeeds(operation, client) {
+                    throw BenchmarkFailed("\(operation.rawValue) is refused")
+                }
+            }
+        }
+        try broker.stop()
+    }
+
+    /// Reads the next answer. A refusal would be cheap.
+    private func succeeds(_ operation: Operation, _ client: KafkaClient) throws(BenchmarkFailed)
+        -> Bool
+    {
+        switch operation {
+        case .fetch:
+            try client.receive(FetchRequest.self, version: KafkaClient.fetchVersion).responses
+                .first?.partitions.first?.records?.count ?? 0 > 0
+        case .commit:
+            try client.receive(OffsetCommitRequest.self, version: KafkaClient.commitVersion)
+                .firstError == 0
+        default: try KafkaClient.produced(client.socket.receiveFrame()).errorCode == 0
+        }
+    }
+
+    private func runStore(
+        _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String, _: Workbench
+    ) throws(BenchmarkFailed) {
+        let counts = Operation.embedded.map {
+            "\($0 == operation ? blocks * Self.blockSize : 0)"
+        }
+        let command = [Workbench.executable, "serve", "embedded", directory + "/store"] + counts
+        let child = try ChildProcess(
+            tool[0], tool.dropFirst() + command, errors: directory + "/log")
+        if child.wait() != 0 { throw BenchmarkFailed(readStatusFile(child.errors) ?? "it failed") }
+    }
+
+    /// What the process does that `runStore` starts.
+    static func embed(in path: String, appends: Int, reads: Int, loans: Int) throws(BenchmarkFailed)
+    {
+        do {
+            let store = try LogStore.open(path)
+            let partition = try store.createTopic("t").partition(0)
+            let value = RecordBytes([UInt8](repeating: 0x61, count: 100))
+            for _ in 0..<blockSize { try partition.append(value) }
+            for _ in 0...loans / blockSize { try partition.forEachRecord { _, _, _, _ in } }
+            for _ in 0...appends { try partition.append(value) }
+            for _ in 0...reads { _ = try partition.read(from: .offset(0), maxRecords: 1) }
+            try store.close()
+        } catch { throw BenchmarkFailed("\(error)") }
+    }
+}
