@@ -160,6 +160,21 @@ import Testing
         #expect(try log.producerStates.isEmpty)
     }
 
+    @Test("producers beyond the directory's memory are forgotten, and a deleted log gives it back")
+    func sharedMemory() throws {
+        let scene = try Scene()
+        let directory = try LogDirectory.open(scene.path, world: scene.world, producerBytes: 32_000)
+        for life: UInt64 in 1...2 {
+            let log = try directory.createLog(
+                scene.partition, topicID: TopicID(high: 1, low: life),
+                configuration: scene.configuration)
+            for id: Int64 in 0..<400 { try log.append(1, from: 0, by: id) }
+            #expect(try (150...170).contains(log.producerStates.count))
+            #expect(try log.append(1, from: 0, by: 399).duplicate)
+            try directory.deleteLog(scene.partition)
+        }
+    }
+
     @Test("truncation takes producers back to what the log still holds")
     func truncation() throws {
         let scene = try Scene { $0.segmentBytes = 400 }

@@ -21,6 +21,31 @@ import Testing
                 == 2)
     }
 
+    @Test("sessions of followers push out the oldest when they name too much together")
+    func followerSessions() throws {
+        let fixture = try BrokerFixture(small)
+        var topic = FetchRequest.FetchTopic()
+        topic.topic = "none"
+        topic.partitions = (0..<16_000).map { index in
+            var partition = FetchRequest.FetchPartition()
+            partition.partition = Int32(index)
+            return partition
+        }
+        var request = FetchRequest()
+        (request.replicaId, request.sessionEpoch, request.topics) = (99, 0, [topic])
+        let client = try fixture.connect()
+        let sessions = try (0..<2).map { _ in try client.call(request, version: 11).sessionId }
+        (request.sessionId, request.sessionEpoch, request.topics) = (sessions[0], 1, [])
+        #expect(
+            try client.call(request, version: 11).errorCode
+                == ErrorCode.fetchSessionIdNotFound.rawValue)
+        (topic.topic, topic.partitions) = (String(repeating: "x", count: 250), [])
+        (request.sessionId, request.topics) = (sessions[1], [topic])
+        #expect(
+            try client.call(request, version: 11).errorCode
+                == ErrorCode.invalidTopicException.rawValue)
+    }
+
     @Test("the Kelvin sign is no K: it has neither the password nor the rights of that user")
     func lookalike() throws {
         let fixture = try SecureFixture([
@@ -83,5 +108,20 @@ import Testing
         var list = ListTransactionsRequest()
         list.transactionalIdPattern = "k.*"
         #expect(try client.call(list).transactionStates.map(\.transactionalId) == ["known"])
+        try client.createTopic("t", partitions: 5)
+        let known = TransactionalClient("known", timeout: 60_000, isSecondGeneration: false) { _ in
+            try fixture.connect()
+        }
+        #expect(try known.begin() == 0 && known.add("t", [0, 1, 2, 3]) == 0)
+        var more = AddPartitionsToTxnRequest()
+        var topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic()
+        (topic.name, topic.partitions) = ("t", [4])
+        (more.v3AndBelowTransactionalId, more.v3AndBelowTopics) = ("known", [topic])
+        (more.v3AndBelowProducerId, more.v3AndBelowProducerEpoch) = (
+            known.producer.id, known.producer.epoch
+        )
+        let answer = try client.call(more, version: 3).resultsByTopicV3AndBelow[0]
+            .resultsByPartition[0]
+        #expect(answer.partitionErrorCode == ErrorCode.coordinatorNotAvailable.rawValue)
     }
 }

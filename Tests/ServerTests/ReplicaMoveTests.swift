@@ -36,6 +36,16 @@ import Testing
         }.map(\.logDir)
     }
 
+    @Test("nothing moves to a cordoned directory")
+    func cordoned() throws {
+        try fixture.restart(with: [
+            "log.dirs=\(directories.joined(separator: ","))", "cordoned.log.dirs=\(directories[1])",
+        ])
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        #expect(try move("t", to: directories[1], client) == .invalidReplicaAssignment)
+    }
+
     @Test(
         "a topic in use goes to the other directory with all it has, and is there after a restart")
     func inUse() throws {

@@ -84,6 +84,35 @@ struct ReplicaRepairTests {
         try eventually { (try? client.values("t", from: 0)) == Self.values }
     }
 
+    @Test("a flipped base offset or leader epoch is repaired, not copied", arguments: [5, 12])
+    func unsummedField(position: Int) throws {
+        let cluster = try ClusterFixture(of: 3, ["log.check.interval.ms=-1"])
+        try cluster.start([1, 2, 3])
+        let leader = try cluster.fill("t", ["only"])
+        let (follower, sound) = (leader % 3 + 1, try cluster.content(of: "t", on: leader))
+        cluster.stop(follower)
+        let client = try cluster.connect(to: leader)
+        try eventually { try client.produce("t", batch(["late"])).errorCode == 0 }
+        let whole = try cluster.content(of: "t", on: leader)
+        try cluster.flipBit(at: sound.count + position, of: "t", on: leader)
+        try cluster.start([follower])
+        try eventually { try cluster.content(of: "t", on: follower).count == whole.count }
+        #expect(try cluster.content(of: "t", on: follower) == whole)
+    }
+
+    @Test("a broker whose log was removed after a clean stop does not lead with an empty one")
+    func removedLog() throws {
+        let cluster = try ClusterFixture(of: 3)
+        try cluster.start([1, 2, 3])
+        let leader = try cluster.fill("t", Self.values, settings: [("min.insync.replicas", "2")])
+        let sound = try cluster.content(of: "t", on: leader)
+        for step in 0..<3 { cluster.stop((leader + step) % 3 + 1) }
+        try PosixFileSystem().rename(
+            "\(cluster.directory)/\(leader)/t-0", to: "\(cluster.directory)/removed")
+        try cluster.start([1, 2, 3])
+        try eventually { (try? cluster.content(of: "t", on: leader)) == sound }
+    }
+
     @Test("a replica that cannot be opened for damage begins anew, and is in sync again")
     func unopened() throws {
         let cluster = try ClusterFixture(of: 3, ["log.retention.check.interval.ms=1"])

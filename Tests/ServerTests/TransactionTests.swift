@@ -66,6 +66,17 @@ struct TransactionTests {
         #expect(syncs == 1)
     }
 
+    @Test("a batch of a later epoch does not keep a transaction from ending")
+    func laterEpoch() throws {
+        let producer = producer()
+        #expect(try producer.begin() == 0 && producer.add("t", [0]) == 0)
+        let later = RecordBatchBuilder.Producer(
+            id: ProducerID(producer.producer.id), epoch: ProducerEpoch(9), baseSequence: 0)
+        #expect(try client.produce("t", batch(["x"], producer: later)).errorCode == 0)
+        #expect(try producer.end(commit: true) == 0)
+        try eventually { try producer.add("t", [1]) == 0 }
+    }
+
     @Test("a second producer with the same id ends the first one's transaction, and fences it")
     func zombie() throws {
         let (first, second) = (producer(), producer())

@@ -12,7 +12,9 @@ package enum MarkerFate: Sendable {
     package init(_ code: ErrorCode) {
         switch code {
         case .noError, .unsupportedForMessageFormat, .unsupportedVersion: self = .done
-        case .invalidProducerEpoch, .transactionCoordinatorFenced: self = .fenced
+        // The producer is in a later epoch there, so nothing of this transaction is open.
+        case .invalidProducerEpoch: self = .done
+        case .transactionCoordinatorFenced: self = .fenced
         default: self = .again
         }
     }

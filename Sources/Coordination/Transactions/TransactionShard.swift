@@ -57,10 +57,12 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     private var lastOrder: UInt64 = 0
     private var isActive = false
     let memory: MemoryAllowance
+    static let fewPartitions = 4
     /// What its ids take of `memory`.
     private var taken = 0
 
-    /// - Parameter memory: for the ids of all shards. While it is used up, no new id is taken.
+    /// - Parameter memory: for the ids of all shards. While it is used up, no new id is taken,
+    ///   and transactions get `fewPartitions` at most.
     package init(
         settings: TransactionSettings, memory: MemoryAllowance = MemoryAllowance(limit: .max),
         cluster: MetadataImage
@@ -117,12 +119,12 @@ extension TransactionShard {
         _ producer: TransactionalProducer?, of id: String, lastEpoch: ProducerEpoch
     ) {
         if case .ongoing = producer?.phase { ongoing.insert(id) } else { ongoing.remove(id) }
-        let before = entries.count
-        defer {
-            let bytes = (entries.count - before) * (id.utf8.count + 384)
-            taken += bytes
-            memory.take(bytes)
+        func size(_ producer: TransactionalProducer?) -> Int {
+            producer.map { id.utf8.count + 384 + 64 * $0.partitionCount } ?? 0
         }
+        let bytes = size(producer) - size(entries[id]?.producer)
+        taken += bytes
+        memory.take(bytes)
         guard let producer else {
             entries[id] = nil
             return

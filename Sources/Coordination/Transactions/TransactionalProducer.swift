@@ -65,6 +65,13 @@ package struct TransactionalProducer: Equatable, Sendable {
         case .empty, .ended: []
         }
     }
+
+    var partitionCount: Int {
+        switch phase {
+        case .ongoing(let partitions), .ending(_, let partitions): partitions.count
+        case .empty, .ended: 0
+        }
+    }
 }
 
 // MARK: The changes

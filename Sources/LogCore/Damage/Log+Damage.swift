@@ -124,7 +124,9 @@ extension LogContents {
         guard target < endOffset, let index = segmentIndex(for: target),
             !isClosedOnly || index < activeIndex
         else { return nil }
-        return try segments[index].part(from: target, end: end(ofSegment: index), context)
+        var part = try segments[index].part(from: target, end: end(ofSegment: index), context)
+        part.epochs = epochs
+        return part
     }
 
     /// The next offset after a damaged place that an index leads to, or else the next segment's first.

@@ -35,6 +35,8 @@ struct SegmentPart: Sendable {
     let start: Place
     /// Batches from this offset on are to be read.
     let target: Offset
+    /// Those of the log. No checksum covers the epoch in a batch.
+    var epochs = LeaderEpochs()
 
     /// Compares batches with their checksums, and their offsets with those of their neighbours: about
     /// `byteCount` bytes of them.
@@ -56,6 +58,9 @@ struct SegmentPart: Sendable {
                     }
                     if batch.header.lastOffset >= target {
                         try batch.validate(from: .log)
+                        if let reason = wrongEpoch(batch.header) {
+                            return .damage(place, reason: reason)
+                        }
                         limit = min(limit, place.position + byteCount)
                     }
                     previous = place
@@ -86,7 +91,7 @@ struct SegmentPart: Sendable {
         var place = damaged
         while place.position < size {
             guard let batch = try? others.next(), (try? batch.validate(from: .log)) != nil,
-                follows(batch.header, place)
+                follows(batch.header, place), wrongEpoch(batch.header) == nil
             else { return nil }
             place = Place(
                 position: damaged.position + others.position, offset: batch.header.nextOffset)
@@ -106,6 +111,15 @@ struct SegmentPart: Sendable {
         header.baseOffset >= place.offset && header.lastOffset < end
     }
 
+    /// nil where the epoch is right, or nobody knows.
+    private func wrongEpoch(_ header: RecordBatchHeader) -> String? {
+        let (found, known) = (header.partitionLeaderEpoch, epochs.epoch(of: header.baseOffset))
+        if found == known || found == .none || known == .none || header.recordCount == 0 {
+            return nil
+        }
+        return "leader epoch \(found), \(known) expected"
+    }
+
     /// Reads one batch, in pieces, so that a length that lies costs no memory.
     private func judge(_ place: Place) -> Judgement {
         do throws(FileError) {
@@ -118,7 +132,7 @@ struct SegmentPart: Sendable {
                 guard follows(header, place) else { return .damaged("offsets do not ascend") }
                 let reason = try BatchScanner.verify(
                     header, in: file, at: place.position, buffer: ByteStorage(capacity: 65_536))
-                return reason.map { .damaged($0) } ?? .sound(header)
+                return (reason ?? wrongEpoch(header)).map { .damaged($0) } ?? .sound(header)
             }
         } catch {
             return .damaged("\(error)")

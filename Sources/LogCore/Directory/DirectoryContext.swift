@@ -15,6 +15,8 @@ final class DirectoryContext: Sendable {
     let pool: FilePool
     /// Bytes that are set aside for growing segments (`SpaceAhead`).
     let reservedBytes = Atomic(0)
+    /// For what the logs remember of producers.
+    let producerMemory: MemoryAllowance
     private let failed = Atomic<Bool>(false)
     private let cause = Mutex<FileError?>(nil)
     private let fullDisk: FullDiskLine
@@ -22,7 +24,11 @@ final class DirectoryContext: Sendable {
     /// - Parameters:
     ///   - volume: the file system that holds the directory, if it can be synced as a whole.
     ///   - descriptors: how many files of logs may have one at a time.
-    init(world: World, path: String, volume: (any Volume)?, descriptors: Int) {
+    init(
+        world: World, path: String, volume: (any Volume)?, descriptors: Int,
+        producerBytes: Int = .max
+    ) {
+        producerMemory = MemoryAllowance(limit: producerBytes)
         self.world = world
         self.path = path
         fullDisk = FullDiskLine(path: path, world: world)

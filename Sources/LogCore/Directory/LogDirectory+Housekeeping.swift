@@ -7,6 +7,11 @@ extension LogDirectory {
     package var failure: FileError? { context.failure }
     package var isOffline: Bool { context.failure != nil }
 
+    /// Whether the checkpoints tell of committed records of a partition that has no log here.
+    package func missesRecords(of partition: TopicPartition) -> Bool {
+        log(partition) == nil && checkpoints.highWatermark[partition] ?? .zero > .zero
+    }
+
     /// Retention, rolling and flushing by age, and the removals that are due. Blocks; for a
     /// background thread, every few minutes.
     package func housekeeping(now: Timestamp) {

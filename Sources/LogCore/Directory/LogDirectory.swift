@@ -58,13 +58,14 @@ package final class LogDirectory: Sendable {
     /// - Parameters:
     ///   - openFiles: how many files may have a descriptor at a time; a quarter of what the process
     ///     may have if not given.
+    ///   - producerBytes: memory for what all logs remember of producers.
     ///   - defaults: what logs are opened with until somebody claims them (`Log.isClaimed`).
     ///   - configuration: a topic's settings, where the caller knows them: they claim its logs.
     ///   - progress: called while logs are recovered, from several threads, one at a time.
     /// - Throws: `lockedByAnotherProcess`; `directoryOfPartition`; `io`; `offline`.
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
-        openFiles: Int? = nil,
+        openFiles: Int? = nil, producerBytes: Int = .max,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
     ) throws(LogError) -> LogDirectory {
@@ -80,7 +81,7 @@ package final class LogDirectory: Sendable {
             lock = try files.lock(path + "/" + lockName)
             context = DirectoryContext(
                 world: world, path: path, volume: try files.volume(path),
-                descriptors: openFiles ?? files.descriptorLimit / 4)
+                descriptors: openFiles ?? files.descriptorLimit / 4, producerBytes: producerBytes)
         } catch {
             throw .io(error)
         }

@@ -64,7 +64,8 @@ struct LogLoader {
             segments: try segments(found), startOffset: plan.startOffset,
             endOffset: .zero, recoveryPoint: plan.recoveryPoint,
             highWatermark: highWatermark ?? plan.highWatermark,
-            producers: ProducerTable(limit: configuration.maximumProducers))
+            producers: ProducerTable(
+                limit: configuration.maximumProducers, memory: context.producerMemory))
         contents.snapshots = found.snapshots
         let epochs = try readEpochs()
         contents.epochs = epochs ?? LeaderEpochs()

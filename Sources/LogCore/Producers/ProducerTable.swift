@@ -1,11 +1,13 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import Synchronization
 
 /// The idempotent producers that a log remembers, as of the log's end.
 ///
 /// Bound: `limit` producers. Beyond it the sixteenth part that has been silent longest is
 /// forgotten, those with an open transaction excepted; such a producer may go on, but a repetition
-/// from before is no longer recognised.
+/// from before is no longer recognised. The same happens earlier while `memory` is used up, which the
+/// tables of a directory share for all but their first few producers.
 struct ProducerTable: Sendable {
     private(set) var entries: [ProducerID: ProducerEntry] = [:]
     private(set) var transactions = TransactionTable()
@@ -13,16 +15,39 @@ struct ProducerTable: Sendable {
     var snapshotOffset: Offset = .none
     var limit: Int
 
-    init(limit: Int) { self.limit = max(limit, 16) }
+    private let memory: MemoryAllowance
+    /// nil while the table has always been small.
+    private var share: Share?
+
+    /// So many producers need no share of `memory`.
+    private static let fewCount = 64
+    private static let entryBytes = 320
+
+    /// What a table takes of `memory`, for as long as it lives.
+    private final class Share: Sendable {
+        private let memory: MemoryAllowance
+        private let bytes = Atomic(0)
+
+        init(of memory: MemoryAllowance) { self.memory = memory }
+        deinit { resize(to: 0) }
+        func resize(to count: Int) {
+            memory.take(count - bytes.exchange(count, ordering: .relaxed))
+        }
+    }
+
+    init(limit: Int, memory: MemoryAllowance) {
+        self.limit = max(limit, 16)
+        self.memory = memory
+    }
 
     mutating func removeAll() {
-        entries = [:]
+        (entries, share) = ([:], nil)
         transactions = TransactionTable()
     }
 
     /// Puts back what a snapshot says. It counts as heard of `now`: nobody knows when it was.
     mutating func restore(_ id: ProducerID, _ entry: ProducerEntry, now: Timestamp) {
-        makeRoom()
+        makeRoom(for: id)
         var entry = entry
         entry.lastHeard = now
         entries[id] = entry
@@ -41,7 +66,7 @@ struct ProducerTable: Sendable {
     /// Takes note of a data batch with a producer id that is in the log.
     mutating func note(_ header: RecordBatchHeader, now: Timestamp) {
         let id = header.producerID
-        if entries.count >= limit, entries[id] == nil { makeRoom() }
+        makeRoom(for: id)
         if entries[id, default: ProducerEntry()].note(header, now: now) {
             transactions.begin(id, at: header.baseOffset)
         }
@@ -58,7 +83,7 @@ struct ProducerTable: Sendable {
         now: Timestamp
     ) -> AbortedTransaction? {
         let id = header.producerID
-        if entries.count >= limit, entries[id] == nil { makeRoom() }
+        makeRoom(for: id)
         guard let start = entries[id, default: ProducerEntry()].noteEnd(header, marker, now: now)
         else { return nil }
         let stable = transactions.end(
@@ -84,15 +109,29 @@ struct ProducerTable: Sendable {
         }
         if entries.contains(where: { isExpired($0.value) }) {
             entries = entries.filter { !isExpired($0.value) }
+            account()
         }
     }
 
-    private mutating func makeRoom() {
-        if entries.count < limit { return }
+    private mutating func account() {
+        let count = max(entries.count - Self.fewCount, 0)
+        if count > 0, share == nil { share = Share(of: memory) }
+        share?.resize(to: count * Self.entryBytes)
+    }
+
+    private mutating func makeRoom(for id: ProducerID) {
+        if entries.count < min(limit, Self.fewCount) || entries[id] != nil { return }
+        defer { account() }
+        let canSpare = entries.count - transactions.openCount > Self.fewCount
+        guard entries.count >= limit || canSpare && memory.isUsedUp else { return }
         // Ordered by the id too: what is forgotten must not hang on the order of a dictionary.
         let silent = entries.filter { $0.value.transactionStart == nil }
             .sorted { ($0.value.lastHeard, $0.key) < ($1.value.lastHeard, $1.key) }
-        for (id, _) in silent.prefix(max(limit / 16, 1)) { entries[id] = nil }
+        for (id, _) in silent.prefix(entries.count / 16) { entries[id] = nil }
+        // A dictionary does not shrink by itself.
+        if entries.count < entries.capacity / 4 {
+            entries = Dictionary(uniqueKeysWithValues: sorted)
+        }
     }
 
     /// All producers, in the order of their ids.

@@ -56,7 +56,8 @@ package final class Broker: Sendable {
         let security = try NodeSecurity(configuration, world, network, memory: memory)
         let metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
-        let (storage, clusterID) = try Storage.open(configuration, world, network, security)
+        let (storage, clusterID) = try Storage.open(
+            configuration, world, network, security, memory: memory)
         do throws(StartError) {
             let member = try MetadataMember(
                 configuration, storage, clusterID: clusterID, network: network, security: security,

@@ -66,7 +66,17 @@ extension Partition {
     func cut(
         in epoch: LeaderEpoch, at target: (Log) throws(LogError) -> Offset
     ) throws(Refusal) {
-        try changeSlowly(in: epoch) { () throws(LogError) in try log.truncate(to: try target(log)) }
+        try changeSlowly(in: epoch) { () throws(LogError) in
+            let end = try target(log)
+            if let mark = log.highWatermark ?? log.restoredHighWatermark,
+                end < min(mark, try log.logEndOffset)
+            {
+                context.warn(
+                    "the leader of \(id) lacks committed records: offsets from \(end) on are lost here, too"
+                )
+            }
+            try log.truncate(to: end)
+        }
     }
 
     /// Empties the log, which goes on at the offset. Blocks.

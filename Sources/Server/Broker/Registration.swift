@@ -39,7 +39,7 @@ struct Registration: Sendable {
                 let survey = try ReplicaSurvey(storage, image, node: node)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
-                    register(done) { epoch in
+                    register(survey, done) { epoch in
                         assign(survey.request(from: node, epoch, ofLost: false), done) {
                             unfence(epoch, done) {
                                 survey.log(storage)
@@ -64,9 +64,11 @@ struct Registration: Sendable {
 
     /// - Parameter refused: since when another process seems to be this broker.
     private func register(
-        _ done: @escaping Done, refused: MonotonicTime? = nil,
+        _ survey: ReplicaSurvey, _ done: @escaping Done, refused: MonotonicTime? = nil,
         then next: @escaping @Sendable (BrokerEpoch) -> Void
     ) {
+        var request = request
+        if survey.hasLostCopy { request.previousBrokerEpoch = BrokerEpoch.none.rawValue }
         ask(request, done) { response in
             let code = ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
             switch code {
@@ -82,7 +84,7 @@ struct Registration: Sendable {
                 if refused == nil {
                     storage.world.log(.warn, "\(text); this one waits for the end of its session")
                 }
-                after(Self.successionPause) { register(done, refused: since, then: next) }
+                after(Self.successionPause) { register(survey, done, refused: since, then: next) }
             default: done(.failure(.metadata("the controller refused this broker: \(code)")))
             }
         }

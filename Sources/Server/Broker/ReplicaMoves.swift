@@ -85,6 +85,8 @@ final class ReplicaMoves: Sendable {
         }
         if target.isOffline { return .kafkaStorageError }
         guard let partition = partition(id) else { return .replicaNotAvailable }
+        let isCordoned = view.now.settings.cordonedDirectories.contains { $0 == path || $0 == "*" }
+        if isCordoned, target.log(id) == nil { return .invalidReplicaAssignment }
         let mustRun = state.withLock { state in
             if target.log(id)?.topicID == partition.topicID {
                 state.moves[id] = nil

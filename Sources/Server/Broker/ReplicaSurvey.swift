@@ -19,6 +19,8 @@ struct ReplicaSurvey {
     private(set) var offline: [UUID128: [TopicPartition]] = [:]
     /// Replicas that have no log and begin empty, though nobody else is in sync who could fill them.
     private(set) var empty: [TopicPartition] = []
+    /// A log is gone whose records other brokers have: this one must not lead as if it had them.
+    private(set) var hasLostCopy = false
     /// Of those that are offline: others are in sync, and fill a new log.
     private var refilled: Set<TopicPartition> = []
 
@@ -52,6 +54,12 @@ struct ReplicaSurvey {
                 let isUnassigned = [DirectoryID.unassigned, DirectoryID.migrating].contains(
                     assigned)
                 if isUnassigned ? isComplete : storage.directoryIDs.contains(assigned) {
+                    if partition.replicas.count > 1,
+                        storage.directories.contains(where: { $0.missesRecords(of: id) })
+                    {
+                        hasLostCopy = true
+                        continue
+                    }
                     // A log of another topic in its place is told when it makes way.
                     if isAlone, storage.directories.allSatisfy({ $0.log(id) == nil }) {
                         empty.append(id)

@@ -13,9 +13,10 @@ extension Storage {
     /// they do, or until all of them found one.
     static func open(
         _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
-        _ security: NodeSecurity
+        _ security: NodeSecurity, memory: MemoryShares? = nil
     ) throws(StartError) -> (Storage, clusterID: String) {
         var opening = StorageOpening(configuration: configuration, world: world)
+        opening.producerBytes = memory?.producers ?? .max
         let search = ClusterSearch(
             configuration: configuration, world: world, network: network, security: security)
         do {
@@ -36,6 +37,7 @@ extension Storage {
 private struct StorageOpening {
     let configuration: BrokerConfiguration
     let world: World
+    var producerBytes = Int.max
     private(set) var directories: [LogDirectory] = []
     private var unusable: [(path: String, error: LogError)] = []
 
@@ -90,6 +92,7 @@ private struct StorageOpening {
             path, world: world, defaults: .unclaimed,
             // A quarter of the process' descriptors for logs, the rest for connections.
             openFiles: world.files.descriptorLimit / 4 / configuration.logDirectories.count,
+            producerBytes: producerBytes / configuration.logDirectories.count,
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

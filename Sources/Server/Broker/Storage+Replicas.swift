@@ -143,7 +143,7 @@ extension Storage {
                 _ = try directory.createLogs(share)
             } catch {
                 world.log(
-                    .warn,
+                    .debug,
                     "\(share.count) new logs in \(directory.path) could not be made together: \(error)"
                 )
             }

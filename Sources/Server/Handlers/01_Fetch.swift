@@ -45,6 +45,12 @@ struct FetchHandler: RequestHandler {
     }
 
     func handle(_ request: FetchRequest, _ call: Call<FetchResponse>) {
+        // A session would keep such names.
+        if request.sessionEpoch >= 0,
+            request.topics.contains(where: { $0.topic.utf8.count > TopicName.maximumLength })
+        {
+            return call.answer(FetchResponse(.invalidTopicException))
+        }
         if let follower = request.follower {
             let loop = call.connection.loop
             // Its session is of the loop.
@@ -55,9 +61,7 @@ struct FetchHandler: RequestHandler {
         do throws(Refusal) {
             plan = try sessions.begin(request, world: world)
         } catch {
-            var response = FetchResponse()
-            response.errorCode = error.code.rawValue
-            return call.answer(response)
+            return call.answer(FetchResponse(error.code))
         }
 
         let allowance = call.usage?.fetchAllowance ?? .max
@@ -173,6 +177,14 @@ extension FetchOutcome {
             || data.divergingEpoch.epoch >= 0
             || target.sentHighWatermark.rawValue != data.highWatermark
             || target.sentLogStart.rawValue != data.logStartOffset
+    }
+}
+
+extension FetchResponse {
+    /// Refuses the whole request.
+    init(_ code: ErrorCode) {
+        self.init()
+        errorCode = code.rawValue
     }
 }
 

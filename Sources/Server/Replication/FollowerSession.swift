@@ -64,9 +64,7 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
     ) {
         if !isFirst {
             guard request.sessionEpoch == nextEpoch else {
-                var response = FetchResponse()
-                response.errorCode = ErrorCode.invalidFetchSessionEpoch.rawValue
-                return call.answer(response)
+                return call.answer(FetchResponse(.invalidFetchSessionEpoch))
             }
             nextEpoch = nextEpoch == .max ? 1 : nextEpoch + 1
         }
@@ -118,10 +116,7 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             finish()
         }
         // No other request will come.
-        connection.whenEnding(call.slot) { [self] in
-            finish()
-            context.end(self)
-        }
+        connection.whenEnding(call.slot) { [self] in context.end(self) }
         awaitNews()
     }
 
@@ -236,8 +231,9 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         open = first + last
     }
 
-    /// Waits with no partition any more. On the loop.
+    /// Answers what is held, and waits with no partition any more. On the loop.
     func end() {
+        finish()
         for entry in entries.values { entry.partition?.unpark(self) }
         (entries, places, open, held) = ([:], [:], [], nil)
     }
@@ -248,6 +244,7 @@ final class FollowerSessions: Sendable {
     private struct Kept {
         let session: FollowerSession
         var lastUsed: MonotonicTime
+        var partitionCount = 0
     }
     /// A follower asks at least every half second, so one that is silent for so long is gone.
     private static let patience: Int64 = 120_000
@@ -291,8 +288,32 @@ final class FollowerSessions: Sendable {
             end(found)
             return false
         }
+        let before = found.partitionCount
         found.take(request, from: follower, call, isFirst: isFirst)
+        if found.partitionCount != before {
+            makeRoom(for: found, limit: call.rules.maximumElements)
+        }
         return true
+    }
+
+    /// Ends the sessions that were silent longest, until all together have at most `limit` partitions.
+    private func makeRoom(for session: FollowerSession, limit: Int) {
+        let gone = sessions.withLock { sessions -> [FollowerSession] in
+            sessions[session.id]?.partitionCount = session.partitionCount
+            var total = sessions.values.reduce(0) { $0 + $1.partitionCount }
+            if total <= limit { return [] }
+            var gone: [FollowerSession] = []
+            let byAge = sessions.sorted {
+                ($0.value.lastUsed, $0.key) < ($1.value.lastUsed, $1.key)
+            }
+            for (id, kept) in byAge where total > limit {
+                total -= kept.partitionCount
+                sessions[id] = nil
+                gone.append(kept.session)
+            }
+            return gone
+        }
+        for session in gone { endOnLoop(session) }
     }
 
     private func begin(_ connection: any Connection) -> FollowerSession? {

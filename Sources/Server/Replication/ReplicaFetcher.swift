@@ -32,6 +32,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         let partition: Partition
         let epoch: LeaderEpoch
         var phase = Phase.fetching
+        var doubts = HeaderDoubts()
         /// The next pause after an error, in milliseconds.
         var pause = ReplicaFetcher.pauses.lowerBound
     }
@@ -261,6 +262,11 @@ final class ReplicaFetcher: @unchecked Sendable {
             }
         case .noError:
             guard case .bytes(let records)? = data.records ?? .bytes(.empty) else { return }
+            if followed[id]?.doubts.refuses(
+                records, at: position, isCompacted: one.partition.configuration.compacts) == true
+            {
+                return rest(id)
+            }
             if position.start == position.end, records.count >= 8 {
                 // Records before it were deleted, up to one in the middle of a batch.
                 let base = Offset(records.load(at: 0, as: Int64.self))

@@ -12,8 +12,10 @@ package struct MemoryShares: Sendable {
     package let opened: Int
     /// What members say of themselves to their groups.
     package let groups: Int
-    /// Transactional ids.
+    /// Transactional ids, and the partitions of their transactions.
     let transactions: Int
+    /// What partitions remember of idempotent producers.
+    let producers: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
     let elements: Int
     /// Not bytes: connections in a handshake or a login. Each takes up to 200 KB.
@@ -26,6 +28,7 @@ package struct MemoryShares: Sendable {
         opened = memory / 16
         groups = memory / 8
         transactions = memory / 8
+        producers = memory / 8
         elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
         strangers = min(max(memory >> 20, 128), 4096)
     }

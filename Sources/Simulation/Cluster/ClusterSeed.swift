@@ -158,13 +158,19 @@ package final class ClusterSeed: TroubledSeed {
             scene.onLoop { [asker] in asker.refresh {} }
             for (index, partition) in known.enumerated() {
                 let inSync = partition?.inSync ?? []
-                if inSync.count < Self.nodeCount || partition?.leader ?? -1 < 0 {
+                if inSync.count < replicas(of: index).count || partition?.leader ?? -1 < 0 {
                     return "in sync with \(topic.name)-\(index) are all: \(inSync), leader "
                         + "\(partition?.leader ?? -1)"
                 }
             }
             return nil
         }
+    }
+
+    /// A reassignment that a broker still forwards may take one away after the healing.
+    private func replicas(of partition: Int) -> [SimulatedNode] {
+        let ids = scene.nodes.image?.topic(named: topic.name)?.partitions[partition].replicas
+        return scene.nodes.filter { ids?.contains(BrokerID(Int32($0.id))) ?? true }
     }
 
     /// Until the partition has a replica on every node.
@@ -202,7 +208,9 @@ package final class ClusterSeed: TroubledSeed {
         }
         let (before, topics) = (producers.map(\.settledCount), passing.number)
         let answers = consumers.map(\.answerCount) + committers.map(\.answerCount)
-        try scene.within(Self.healing, "every client gets on") {
+        // A client may have a dead connection to each node, and finds that out by waiting.
+        let patience = Int64(Self.nodeCount + 1) * ClusterLink.patience
+        try scene.within(patience, "every client gets on") {
             passing.number > topics && zip(producers, before).allSatisfy { $0.settledCount > $1 }
                 && zip(consumers.map(\.answerCount) + committers.map(\.answerCount), answers)
                     .allSatisfy(>)
@@ -230,11 +238,11 @@ package final class ClusterSeed: TroubledSeed {
         for reader in readers { scene.judge.require(reader.isAtEnd, reader.standing) }
         for auditor in auditors { auditor.history.audit(auditor.log) }
         try scene.requireLegal()
-        let logs = topic.histories.indices.map { "\(topic.name)-\($0)" } + ["__cluster_metadata-0"]
         try scene.eventually(within: Self.healing) {
-            for log in logs {
+            let logs = topic.histories.indices.map { ("\(topic.name)-\($0)", replicas(of: $0)) }
+            for (log, nodes) in logs + [("__cluster_metadata-0", scene.nodes)] {
                 let check = ReplicaCheck(directory: "/data/\(log)")
-                if let difference = check.difference(among: scene.nodes) { return difference }
+                if let difference = check.difference(among: nodes) { return difference }
             }
             return nil
         }

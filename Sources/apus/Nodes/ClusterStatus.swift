@@ -7,9 +7,9 @@ struct ClusterStatus: ClusterCommand {
         usage: apus cluster [OPTION]...
 
         Shows the brokers, their bytes on disk, and what is wrong. A cluster is healthy
-        if its controllers have a leader, every broker is active and answers, no log
-        directory is offline, and all replicas are in sync. Otherwise the exit code is
-        1. Only what this user may see is checked.
+        if its controllers have a leader and follow it, every broker is active and
+        answers, no log directory is offline, and all replicas are in sync. Otherwise
+        the exit code is 1. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 again every two seconds
@@ -96,6 +96,11 @@ private struct ClusterHealth {
         self.directories = directories
         if !hasController {
             problems.append("the controllers have no leader; apus quorum status says more")
+        }
+        for voter in (try? await session.admin.quorum())?.voters ?? []
+        where voter.end == nil || voter.sinceFetch ?? 0 > 5000 {
+            problems.append(
+                "controller \(voter.id) is silent; start it, or remove it with apus quorum remove")
         }
         problems += failures.filter(\.isUnreachable).map(\.description)
         for broker in brokers where broker.isFenced {

@@ -31,6 +31,8 @@ final class DamageWatch: @unchecked Sendable {
     private static let limit = 1000
     /// A place is not looked at again before that, whoever asks for it.
     private static let patience: Int64 = 60_000
+    /// The same after a repair that failed: another replica may soon know the records to be committed.
+    private static let retryPause: Int64 = 1000
     /// A start is busy enough.
     private static let firstRound: Int64 = 600_000
     /// Between the beginnings of two rounds.
@@ -48,7 +50,7 @@ final class DamageWatch: @unchecked Sendable {
     private let isStopped = Atomic<Bool>(false)
     private var isBusy = false
     private var suspicions = Queue<(partition: Partition, offset: Offset)>()
-    /// When places were looked at.
+    /// When places that were looked at may be again.
     private var looks: [Suspicion: MonotonicTime] = [:]
     /// What is damaged and could not be mended: said and counted once.
     private var known: Set<String> = []
@@ -87,14 +89,12 @@ final class DamageWatch: @unchecked Sendable {
         loop.execute { [self] in
             let suspicion = Suspicion(partition: partition.id, offset: offset)
             let now = loop.now
-            if let last = looks[suspicion], now < last.adding(milliseconds: Self.patience) {
-                return
-            }
+            if let next = looks[suspicion], now < next { return }
             if looks.count >= Self.limit {
-                looks = looks.filter { now < $0.value.adding(milliseconds: Self.patience) }
+                looks = looks.filter { now < $0.value }
                 if looks.count >= Self.limit { return }
             }
-            looks[suspicion] = now
+            looks[suspicion] = now.adding(milliseconds: Self.patience)
             suspicions.append((partition, offset))
             goOn()
         }
@@ -233,6 +233,10 @@ final class DamageWatch: @unchecked Sendable {
     private func giveUp(_ repair: Repair) {
         defer { goOn() }
         if isStopped.load(ordering: .relaxed) { return }
+        for suspicion in looks.keys
+        where suspicion.partition == repair.partition.id && !repair.refusals.isEmpty {
+            looks[suspicion] = loop.now.adding(milliseconds: Self.retryPause)
+        }
         if known.count < Self.limit, !known.insert("\(repair.place)").inserted { return }
         let reason =
             repair.refusals.isEmpty
