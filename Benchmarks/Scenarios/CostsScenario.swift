@@ -26,8 +26,8 @@ struct CostsScenario: Scenario {
             case .fetch: [25_400, 16.6, 1650]
             case .commit: [81_300, 44, 5450]
             case .append: [6550, 2.1, 240]
-            case .lend: [0, 0, 0]
-            case .read: [4500, 3.1, 330]
+            case .lend: [1720, 0.1, 2800]
+            case .read: [7400, 5.1, 8800]
             }
         }
 
