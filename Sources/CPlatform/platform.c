@@ -31,6 +31,11 @@ void apus_lower_priority(int steps) {
 
 void apus_bound_arenas(int count) { mallopt(M_ARENA_MAX, count); }
 
+void apus_map_large_blocks(int bytes) {
+    mallopt(M_MMAP_THRESHOLD, bytes);
+    mallopt(M_TRIM_THRESHOLD, 4 * bytes);
+}
+
 int apus_can_syncfs(int descriptor) {
     struct utsname system;
     int major = 0, minor = 0;

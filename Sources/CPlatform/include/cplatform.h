@@ -35,6 +35,9 @@ void apus_lower_priority(int steps);
 // itself. Before there are other threads.
 void apus_bound_arenas(int count);
 
+// malloc maps each block of so many bytes or more by itself, and unmaps it when it is freed.
+void apus_map_large_blocks(int bytes);
+
 // 1 where syncfs on the file system of `descriptor` reaches the device and reports every failed
 // write-back: Linux 5.8 or later, on a file system known to do so (network and user-space ones
 // return before their server has synced).

@@ -19,10 +19,19 @@ extension PosixProcess {
         return Int(exactly: limit.rlim_cur)
     }
 
-    /// Keeps malloc to a few arenas; to one where addresses are short, for each takes 64 MiB of them.
+    /// Keeps malloc to a few arenas. Each takes 64 MiB of addresses, which may be short. With only one,
+    /// event loops wait for background threads.
     /// Once, before there are other threads.
     public static func boundArenas() {
-        apus_bound_arenas(addressLimit == nil ? CInt(clamping: processorCount + 2) : 1)
+        let affordable = max((addressLimit ?? .max) / (160 << 20), 1)
+        apus_bound_arenas(CInt(clamping: min(processorCount + 2, affordable)))
+    }
+
+    /// Where `memory` bytes are few, large blocks go back to the system when they are freed. Else
+    /// malloc keeps blocks of up to 32 MiB in its heap, and the holes that they leave add up.
+    public static func keepHeapSmall(within memory: Int) {
+        let large = max(memory / 128, 2 << 20)
+        if large < 32 << 20 { apus_map_large_blocks(CInt(large)) }
     }
 }
 

@@ -109,8 +109,9 @@ package enum NodeProcess {
             return try ControllerNode(configuration, world: world, network: network, failed: failed)
         }
         let limits = ConnectionLimits(configuration)
-        let memory = MemoryShares(
-            configuration, of: configuration.memoryMax ?? PosixProcess.memoryLimit() / 2)
+        let bytes = configuration.memoryMax ?? PosixProcess.memoryLimit() / 2
+        PosixProcess.keepHeapSmall(within: bytes)
+        let memory = MemoryShares(configuration, of: bytes)
         let network = try EventLoopGroup(
             count: configuration.networkThreads ?? PosixProcess.processorCount, world: world,
             limits: limits, memory: memory.network)
