@@ -22,7 +22,7 @@ package struct GroupAppend: ShardAppend {
     package let transaction: TransactionalWrite?
     let purpose: Purpose
 
-    package var encodedRecords: [EncodedRecord] { records.map(GroupRecordCodec.encode) }
+    package var encodedRecords: [EncodedRecord] { GroupRecordCodec.encode(all: records) }
 
     enum Purpose: Sendable {
         /// Answers a request.

@@ -8,6 +8,27 @@ package enum GroupRecordCodec {
             key: record.encodedKey(), value: record.encodedValue(version: version(of: record)))
     }
 
+    /// A commit may have thousands of offsets, so these share one buffer.
+    static func encode(all records: [GroupRecord]) -> [EncodedRecord] {
+        var writer = ByteWriter(capacity: 128 * records.count)
+        var places: [(key: Range<Int>, value: Range<Int>)] = []
+        places.reserveCapacity(records.count)
+        for record in records {
+            guard case .offsetCommit(let key, let value?) = record else {
+                return records.map(encode(_:))
+            }
+            let (start, version) = (writer.count, version(of: record))
+            writer.write(OffsetCommitKey.recordType)
+            key.encode(into: &writer, version: 0)
+            let middle = writer.count
+            writer.write(version)
+            value.encode(into: &writer, version: version)
+            places.append((start..<middle, middle..<writer.count))
+        }
+        let bytes = writer.finish()
+        return places.map { EncodedRecord(key: bytes.slice($0.key), value: bytes.slice($0.value)) }
+    }
+
     /// The lowest version that holds all that the record says. Kafka reads the flexible ones (4)
     /// from 3.5 on; it writes them for offsets from 4.1 on, which name their topic by its id then.
     static func version(of record: GroupRecord) -> Int16 {
