@@ -53,6 +53,7 @@ final class Housekeeping: Sendable {
         if isStopped.load(ordering: .relaxed) { return }
         _ = loop.schedule(at: loop.now.adding(milliseconds: intervalMilliseconds)) { [self] in
             let accepted = storage.world.background.submit(to: .maintenance) { [self] in
+                if isStopped.load(ordering: .relaxed) { return }
                 storage.keepHouse()
                 publication.retry()
                 if storage.directories.allSatisfy(\.isOffline) { allOffline() }

@@ -13,8 +13,6 @@ internal import ApusWireProtocol
 /// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
 final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     private static let pauses: ClosedRange<Int64> = 10...1000
-    /// How long a connection may owe an answer, in milliseconds.
-    private static let linkMilliseconds: Int64 = 60_000
 
     private let local: ControllerDriver
     private let quorum: QuorumDriver
@@ -30,6 +28,7 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         self.peers = peers
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: ControllerRequest>(
         _ request: Request, from origin: RequestOrigin,
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
@@ -67,9 +66,8 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
             return retry(Refusal(.notController, "no active controller is known"))
         }
         use(link)
-        // Not the request's own limit: a request that is not answered in time ends the connection, and with it
-        // those of others, which would then be carried out twice.
-        let time = Self.linkMilliseconds
+        // Not the limit that a client gives: its end would have the requests of others carried out twice.
+        let time = Request.answerMilliseconds
         let received: (Result<Request.Response, PeerFailure>) -> Void = { result in
             switch result {
             case .success(let response) where response.isOfNoController:

@@ -19,6 +19,8 @@ protocol ControllerRequest: GuardedRequest where Response: Sendable {
     func livingBroker(_ response: Response) -> BrokerID?
     /// How long the controller is looked for, in milliseconds.
     var limitMilliseconds: Int64 { get }
+    /// How long a connection may owe the answer, in milliseconds. Then it ends, and all requests on it are sent again.
+    static var answerMilliseconds: Int64 { get }
 }
 
 extension ControllerRequest {
@@ -26,6 +28,7 @@ extension ControllerRequest {
     static var firstThrottledVersion: Int16? { nil }
     func livingBroker(_: Response) -> BrokerID? { nil }
     var limitMilliseconds: Int64 { 60_000 }
+    static var answerMilliseconds: Int64 { 60_000 }
 }
 
 /// Who asks the controller.
@@ -61,6 +64,7 @@ protocol ControllerAccess: Sendable {
 
 extension ControllerAccess {
     /// Carries a client's request to the controller and its response back.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func forward<Request: ControllerRequest>(_ request: Request, _ call: Call<Request.Response>) {
         self.call(request, from: RequestOrigin(version: call.version, client: call.client)) {
             result in
@@ -72,6 +76,7 @@ extension ControllerAccess {
     }
 
     /// Asks on behalf of this node.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func ask<Request: ControllerRequest>(
         _ request: Request,
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void

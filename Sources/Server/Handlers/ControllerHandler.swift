@@ -45,6 +45,8 @@ extension BrokerHeartbeatRequest: ControllerRequest {
     }
     // The next one says the same.
     var limitMilliseconds: Int64 { 5000 }
+    // A connection that died without a word is replaced before a session of the default length is over.
+    static var answerMilliseconds: Int64 { 5000 }
 }
 
 extension AllocateProducerIdsRequest: ControllerRequest {

@@ -21,6 +21,8 @@ final class ClusterCommitter: @unchecked Sendable {
     private var coordinator: Int32?
     private var acknowledged: Int64 = -1
     private var sent: Int64 = -1
+    /// Commits that got no answer. One may still be in its old connection, and be carried out after a later one.
+    private var abandoned: Set<Int64> = []
     private(set) var answerCount = 0
     /// Counts the losses of power that may have taken commits.
     private var era = 0
@@ -79,6 +81,7 @@ final class ClusterCommitter: @unchecked Sendable {
         let era = era
         link.ask(coordinator, request, version: 8) { [weak self] result in
             let answer = try? result.get().topics.first?.partitions.first?.errorCode
+            if answer == nil { self?.abandoned.insert(offset) }
             self?.answered(answer) { if $0.era == era { $0.acknowledged = offset } }
         }
     }
@@ -96,7 +99,8 @@ final class ClusterCommitter: @unchecked Sendable {
             self?.answered(code) { committer in
                 let offset = found?.committedOffset ?? -1
                 let isPresent = term?.leader == coordinator && term == committer.term
-                let mayKnowLess = committer.era > era || !isPresent
+                let mayKnowLess =
+                    committer.era > era || !isPresent || committer.abandoned.contains(offset)
                 committer.judge.require(
                     (offset >= least || mayKnowLess) && offset <= committer.sent,
                     "\(committer.group) has committed \(offset), acknowledged was \(least), sent "

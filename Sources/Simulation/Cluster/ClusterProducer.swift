@@ -121,7 +121,9 @@ final class ClusterProducer: @unchecked Sendable {
     private func requireMinimum(_ before: PartitionImage?, at offset: Int64) {
         guard let before, before.isr.count < link.topic.minimumInSync else { return }
         let able = before.isr + before.eligibleLeaderReplicas
-        let holders = holders(of: offset, as: before.leader)
+        // Nor that it was fenced, and nobody leads.
+        let holders = holders(
+            of: offset, as: before.lastKnownEligibleLeaderReplicas.first ?? before.leader)
         if holders.count >= link.topic.minimumInSync, holders.isSuperset(of: able) { return }
         // Should others have joined, the metadata says so soon.
         link.later(Self.settling...Self.settling) { [weak self] in

@@ -197,8 +197,8 @@ package final class ClusterSeed: TroubledSeed {
             node.repair()
         }
         scene.trace?(.info, "everything is well again")
-        // Who recovers on a slow disk gets to the end of that first.
-        if let end = scene.nodes.compactMap(\.startSleepEnd).max(), end > scene.agenda.now {
+        // Who recovers or stops on a slow disk gets to the end of that first.
+        if let end = scene.nodes.compactMap(\.busyUntil).max(), end > scene.agenda.now {
             try scene.drive(until: end)
         }
         // One that was stopping has to end first.
@@ -233,8 +233,13 @@ package final class ClusterSeed: TroubledSeed {
         defer { for auditor in auditors { auditor.stop() } }
         let readers = consumers + auditors
         // Some read everything, a few records at a time.
-        let limit = scene.agenda.now.adding(milliseconds: 10 * Self.healing)
-        try scene.drive(until: limit) { readers.allSatisfy(\.isAtEnd) }
+        let longest = topic.histories.map { Int64($0.requiredEnd) }.max() ?? 0
+        let limit = scene.agenda.now.adding(milliseconds: 10 * (Self.healing + longest))
+        try scene.drive(until: limit) {
+            // A last batch of acks=1 may be committed between two readers' fetches.
+            readers.allSatisfy(\.isAtEnd)
+                && zip(auditors, consumers).allSatisfy { $0.log.end >= $1.log.end }
+        }
         for reader in readers { scene.judge.require(reader.isAtEnd, reader.standing) }
         for auditor in auditors { auditor.history.audit(auditor.log) }
         try scene.requireLegal()

@@ -28,6 +28,10 @@ final class PassingTopic: @unchecked Sendable {
     /// Counts the losses of power.
     private var era = 0
     private var isStopped = false
+    /// Looks that found no leader, since the topic was last asked for.
+    private var vainLooks = 0
+    /// A controller has said that it made the topic.
+    private var wasMade = false
 
     private static let pause: ClosedRange<Int64> = 20...300
 
@@ -77,6 +81,7 @@ final class PassingTopic: @unchecked Sendable {
     // MARK: Making and deleting
 
     private func make() {
+        vainLooks = 0
         let request = CreateTopicsRequest(
             Self.name, partitions: 1, replicas: 3, configuration: [("min.insync.replicas", "2")])
         link.askAnyone(request, version: 7) { [weak self] result in
@@ -84,7 +89,9 @@ final class PassingTopic: @unchecked Sendable {
             let code = try? result.get().topics.first?.errorCode
             switch code.flatMap({ ErrorCode(rawValue: $0) }) {
             // It was made by a request whose answer was lost.
-            case .noError, .topicAlreadyExists: later { $0.look() }
+            case .noError, .topicAlreadyExists:
+                wasMade = code == 0
+                later { $0.look() }
             // Too few nodes are up.
             case .invalidReplicationFactor: later { $0.make() }
             default:
@@ -141,7 +148,9 @@ final class PassingTopic: @unchecked Sendable {
             link = Self.makeLink(in: scene, seed: random.next())
             link.start()
         }
-        later { $0.look() }
+        // A controller that is deposed, and does not know it yet, may have said that the topic exists.
+        vainLooks += 1
+        later { $0.vainLooks > 30 && $0.lastMark < 0 && !$0.wasMade ? $0.make() : $0.look() }
     }
 
     private func write(_ id: UUID128) {

@@ -134,9 +134,12 @@ final class SimulatedNode: @unchecked Sendable {
         return false
     }
 
-    /// Until when its start sleeps, as after a recovery that took so long.
-    var startSleepEnd: MonotonicTime? {
-        if case .starting(_, let thread) = state { thread.sleepEnd } else { nil }
+    /// Until when its start or its stop is busy. A step takes its whole time, even if the disk gets well meanwhile.
+    var busyUntil: MonotonicTime? {
+        switch state {
+        case .starting(_, let thread), .stopping(_, let thread): thread.busyUntil
+        case .up, .down: nil
+        }
     }
 
     var isDown: Bool {

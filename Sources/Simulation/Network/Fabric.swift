@@ -42,11 +42,12 @@ package final class Fabric: Sendable {
         }
     }
 
+    var links: [Link] { state.withLock { $0.links } }
     package var linkCount: Int { state.withLock { $0.links.count } }
 
     /// Ends a link of the seed's choice; of its ends those in `notices` hear of it.
     package func cutOne(notices: Notices) {
-        let links = state.withLock { $0.links }
+        let links = links
         if links.isEmpty { return }
         links[agenda.choose(below: links.count)].cut(notices)
     }

@@ -9,7 +9,7 @@ internal import Synchronization
 /// States: *new*, *running*, *asleep*, *over*. Inputs: `goOn`, by the agenda; `sleep`, by the job;
 /// `finish`, when its process has ended: from then on it sleeps no more.
 ///
-/// `@unchecked Sendable`: `nextLook` is touched by whichever of the two threads has the turn.
+/// `@unchecked Sendable`: the variables are touched by whichever of the two threads has the turn.
 final class SimulatedThread: @unchecked Sendable {
     enum Pause: Sendable {
         case asleep(until: MonotonicTime)
@@ -23,6 +23,8 @@ final class SimulatedThread: @unchecked Sendable {
     private let job = WakeUp()
     private let agenda = WakeUp()
     private let clock: SimulatedClock
+    /// When it goes on, or ends. What it did last may have taken until then.
+    private(set) var busyUntil: MonotonicTime?
     /// Set during `poll`.
     private var nextLook: (() -> MonotonicTime?)?
 
@@ -55,12 +57,6 @@ final class SimulatedThread: @unchecked Sendable {
         return false
     }
 
-    /// Until when it sleeps; nil where it does not.
-    var sleepEnd: MonotonicTime? {
-        if case .asleep(let time)? = pause.withLock({ $0 }) { return time }
-        return nil
-    }
-
     /// Lets the job do what it does, by and by. `ended` is called when it is over.
     func run(
         on agenda: Agenda, _ lifetime: Lifetime, then ended: @escaping @Sendable () -> Void
@@ -75,8 +71,11 @@ final class SimulatedThread: @unchecked Sendable {
         let end = clock.onOwnTime { pause = goOn() }
         switch pause {
         case .asleep(let time):
+            busyUntil = time
             agenda.at(time) { [self] in run(on: agenda, lifetime, then: ended) }
-        case .over: agenda.at(end, ended)
+        case .over:
+            busyUntil = end
+            agenda.at(end, ended)
         }
     }
 

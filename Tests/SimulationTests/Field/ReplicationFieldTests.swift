@@ -37,6 +37,18 @@ struct ReplicationFieldTests {
         try field.requireEqualReplicas()
     }
 
+    @Test("a connection to the controller dies without a word, and its broker is soon back")
+    func silentControllerLink() throws {
+        let field = try ClusterField()
+        let links = field.scene.fabric.links.filter { $0.server.listenerName == "CONTROLLER" }
+        try #require(!links.isEmpty)
+        for link in links {
+            link.cut(.server)
+            try field.scene.pass(milliseconds: 8000)
+            #expect(try field.partition().isr.count == 3)
+        }
+    }
+
     @Test(
         "all machines lose their power at once: what was acknowledged after the flush is there",
         arguments: 1...4)
