@@ -20,6 +20,7 @@ enum LimitServer {
         case ("replies", 2):
             try ReplyServer.run(
                 listener: try listen(backlog: 4096), size: numbers[0], reply: numbers[1])
+        case ("spread", 1): try spread(over: arguments[1], count: numbers[0])
         case ("network", 0): try NetworkServer.run(path: arguments[1])
         case ("embedded", 3):
             try CostsScenario.embed(
@@ -99,17 +100,7 @@ enum LimitServer {
         defer { unsafe memory.deallocate() }
         var sum: UInt32 = 0
         while true {
-            var filled = 0
-            // Not MSG_WAITALL: for messages beyond the receive buffer it spins in the kernel.
-            while filled < memory.count {
-                let count = unsafe recv(
-                    connection, memory.baseAddress.map { unsafe $0 + filled },
-                    memory.count - filled, 0)
-                if count <= 0 { break }
-                filled += count
-            }
-            if filled == 0 { break }
-            guard filled == memory.count else { throw BenchmarkFailed("a torn message") }
+            guard unsafe try fill(memory, from: connection) else { break }
             let body = unsafe UnsafeRawBufferPointer(rebasing: memory[4...])
             unsafe sum ^= CRC32C.checksum(body)
             guard unsafe write(file, body.baseAddress, body.count) == body.count else {
@@ -119,6 +110,48 @@ enum LimitServer {
         // Sent, so that the sum is not a value that nobody uses.
         unsafe send(connection, &sum, 1, CInt(MSG_NOSIGNAL))
         waitForEnd(connection)
+    }
+
+    /// Returns false at the end of the stream.
+    private static func fill(_ memory: UnsafeMutableRawBufferPointer, from connection: CInt)
+        throws(BenchmarkFailed) -> Bool
+    {
+        var filled = 0
+        // Not MSG_WAITALL: for messages beyond the receive buffer it spins in the kernel.
+        while filled < memory.count {
+            let count = unsafe recv(
+                connection, memory.baseAddress.map { unsafe $0 + filled }, memory.count - filled, 0)
+            if count <= 0 { break }
+            filled += count
+        }
+        guard filled == 0 || filled == memory.count else { throw BenchmarkFailed("a torn message") }
+        return filled > 0
+    }
+
+    /// Messages of two bytes, a number of pieces and their size in hundreds of bytes, and then the pieces. Each piece gets its CRC
+    /// and is written to a file of its own, of `count`. A byte is sent back for each message.
+    private static func spread(over path: String, count: Int) throws(BenchmarkFailed) {
+        let files = try (0..<count).map { (number) throws(BenchmarkFailed) in
+            try create("\(path)\(number)")
+        }
+        let connection = try accept()
+        let memory = UnsafeMutableRawBufferPointer.allocate(
+            byteCount: count * 25_500, alignment: 16)
+        defer { unsafe memory.deallocate() }
+        var sum: UInt32 = 0
+        while unsafe try fill(.init(rebasing: memory[..<2]), from: connection) {
+            let (pieces, size) = unsafe (Int(memory[0]), 100 * Int(memory[1]))
+            _ = unsafe try fill(.init(rebasing: memory[..<(pieces * size)]), from: connection)
+            for index in 0..<pieces {
+                let piece = unsafe UnsafeRawBufferPointer(
+                    rebasing: memory[index * size..<(index + 1) * size])
+                unsafe sum ^= CRC32C.checksum(piece)
+                guard unsafe write(files[index], piece.baseAddress, size) == size else {
+                    throw BenchmarkFailed("cannot write: \(lastError())")
+                }
+            }
+            unsafe send(connection, &sum, 1, CInt(MSG_NOSIGNAL))
+        }
     }
 
     /// The file in pieces, over and over until `total` bytes are sent.

@@ -22,9 +22,9 @@ struct CostsScenario: Scenario {
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
             switch self {
-            case .produce: [19_900, 7.6, 630]
-            case .fetch: [25_400, 16.6, 1650]
-            case .commit: [81_300, 44, 5450]
+            case .produce: [11_500, 2.3, 150]
+            case .fetch: [23_800, 16.6, 1650]
+            case .commit: [79_400, 41, 4900]
             case .append: [6550, 2.1, 240]
             case .lend: [1720, 0.1, 2800]
             case .read: [7400, 5.1, 8800]

@@ -41,7 +41,36 @@ struct TransactionsScenario: Scenario {
                 Figure(
                     what: "the same, by the clock, one after another", unit: "ms", ours: clock))
         }
-        return figures
+        // The coordinator's first record; the data; ten markers and the coordinator's other two.
+        let (with, without) = try bench.compare { () throws(BenchmarkFailed) in
+            try Self.bare(bench, count, requests: [(1, 1), (10, 100), (12, 1)])
+        } limit: { () throws(BenchmarkFailed) in
+            try Self.bare(bench, count, requests: [(10, 100)])
+        }
+        let what = "a bare loop over 10 partitions: only the requests and writes, no sync"
+        return figures + [Figure(what: what, unit: "CPU ms", ours: with, limit: without)]
+    }
+
+    /// Milliseconds of a limit loop's processor for one round of requests.
+    private static func bare(
+        _ bench: Workbench, _ count: Int, requests: [(writes: UInt8, hundredsOfBytes: UInt8)]
+    ) throws(BenchmarkFailed) -> Double {
+        try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+            let served = try bench.startLimit(["spread", directory + "/log", "12"], in: directory)
+            let socket = try served.connect()
+            let messages = requests.map { writes, size in
+                let content = [UInt8](repeating: 7, count: 100 * Int(writes) * Int(size))
+                return Bytes([writes, size] + content)
+            }
+            let seconds = try served.processorSeconds { () throws(BenchmarkFailed) in
+                for message in repeatElement(messages, count: count).joined() {
+                    try socket.send(message)
+                    _ = try socket.receive(exactly: 1)
+                }
+            }
+            socket.endSending()
+            return seconds * 1000 / Double(count)
+        }
     }
 
     /// Milliseconds of the broker's processor, and of the clock, for one transaction.

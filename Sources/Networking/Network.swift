@@ -83,6 +83,9 @@ package protocol Connection: AnyObject, Sendable {
     /// - Precondition: `slot` came from this connection and was not completed before.
     func complete(_ slot: ReplySlot, with payloads: [Payload])
 
+    /// The same for one piece of memory, which needs no array.
+    func complete(_ slot: ReplySlot, withFrame frame: Bytes)
+
     /// Runs `body` on the loop when the peer sends no more or the process stops, and again when the
     /// connection is closed; neither once `slot` has its content. For whoever would go on waiting
     /// for a peer that is gone. One for each slot.
@@ -171,6 +174,9 @@ package protocol Network: AnyObject, Sendable {
 extension Connection {
     package var peerCertificateName: String? { nil }
     package func limitFrames(to _: Int?) {}
+    package func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
+        complete(slot, with: [.bytes(frame)])
+    }
 }
 
 extension Network {

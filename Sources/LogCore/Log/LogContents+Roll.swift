@@ -50,7 +50,7 @@ extension LogContents {
     private mutating func areIndexesFull(
         _ index: Int, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
-        let limit = configuration.segmentIndexBytes
+        let (limit, files) = (configuration.segmentIndexBytes, files)
         return try context.reading { () throws(FileError) in
             // One entry of the time index is kept for the roll itself.
             let offsets = try segments[index].offsetIndex.count(files)

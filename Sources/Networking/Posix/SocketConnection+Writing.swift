@@ -13,7 +13,13 @@ extension SocketConnection {
         return replies.reserve(requestBytes: deliveredBytes)
     }
 
-    func complete(_ slot: ReplySlot, with payloads: [Payload]) {
+    func complete(_ slot: ReplySlot, with payloads: [Payload]) { finish(slot, payloads) }
+
+    func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
+        finish(slot, CollectionOfOne(.bytes(frame)))
+    }
+
+    private func finish(_ slot: ReplySlot, _ payloads: some Collection<Payload>) {
         home.requireCurrent()
         if case .closed = phase { return }
         replies.complete(slot, with: payloads, into: &output)

@@ -10,6 +10,8 @@ internal import Glibc
 ///
 /// `@unchecked Sendable`: everything but the constants is touched on `home`'s thread only, which
 /// every entry from outside checks.
+///
+/// `@exclusivity(unchecked)`: these three call nobody while they change, and the checks cost a short request a twentieth.
 final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     enum Phase {
         case open
@@ -47,7 +49,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     var lastActivity: MonotonicTime
 
     // Reading
-    var frames: FrameAssembler
+    @safe @exclusivity(unchecked) var frames: FrameAssembler
     /// A longer frame closes the connection.
     private(set) var frameLimit: Int
     /// Received but not yet cut into frames: reading stopped in the middle.
@@ -78,8 +80,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     var deliveredBytes = 0
 
     // Sending
-    var replies = ReplyQueue()
-    var output = WriteQueue()
+    @safe @exclusivity(unchecked) var replies = ReplyQueue()
+    @safe @exclusivity(unchecked) var output = WriteQueue()
     var mayWrite = true
     var waitsForFlush = false
     var sentNotice: (@Sendable () -> Void)?

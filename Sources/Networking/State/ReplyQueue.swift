@@ -53,8 +53,9 @@ package struct ReplyQueue {
     }
 
     /// Completes a place and hands everything that is now in turn to `output`.
-    package mutating func complete(
-        _ slot: ReplySlot, with payloads: [Payload], into output: inout WriteQueue
+    @_specialize(where Payloads == [Payload])
+    package mutating func complete<Payloads: Collection<Payload>>(
+        _ slot: ReplySlot, with payloads: Payloads, into output: inout WriteQueue
     ) {
         precondition(
             slot.sequence >= first && slot.sequence - first < UInt64(outstanding),
@@ -67,10 +68,10 @@ package struct ReplyQueue {
         if ending != nil { waiting -= 1 }
         if index > 0 {
             heldBytes += payloads.reduce(0) { $0 + $1.count }
-            places[index] = .completed(payloads)
+            places[index] = .completed(Array(payloads))
             return
         }
-        output.append(payloads)
+        for payload in payloads { output.append(payload) }
         advance()
         while case .completed(let next)? = places.first {
             heldBytes -= next.reduce(0) { $0 + $1.count }

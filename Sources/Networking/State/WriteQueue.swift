@@ -34,11 +34,14 @@ package struct WriteQueue {
     var memory: Int { bytesInMemory + items.count * Self.overhead }
 
     package mutating func append(_ payloads: [Payload]) {
-        for payload in payloads where payload.count > 0 {
-            items.append(payload)
-            count += payload.count
-            bytesInMemory += payload.bytesInMemory
-        }
+        for payload in payloads { append(payload) }
+    }
+
+    mutating func append(_ payload: Payload) {
+        if payload.count == 0 { return }
+        count += payload.count
+        bytesInMemory += payload.bytesInMemory
+        items.append(payload)
     }
 
     /// Describes as much of the front as one system call takes; nil when the queue is empty.

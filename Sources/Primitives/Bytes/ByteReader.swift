@@ -157,7 +157,8 @@ public struct ByteReader: Sendable {
 
     public mutating func readText(count: Int) throws(DecodeError) -> String {
         let start = cursor
-        guard let text = try readBytes(count: count).text else {
+        try skip(count)
+        guard let text = bytes.text(in: start..<cursor) else {
             throw DecodeError(.invalidUTF8, at: start)
         }
         // Shorter text has no room for a long run of marks.
@@ -220,6 +221,7 @@ public struct ByteReader: Sendable {
         return count
     }
 
+    @inline(__always)
     private mutating func readLength(compact: Bool, wide: Bool) throws(DecodeError) -> Int? {
         let start = cursor
         let length: Int

@@ -96,6 +96,7 @@ public struct ByteWriter: ~Copyable {
     }
 
     public mutating func writeUnsignedVarint(_ value: UInt32) {
+        if value < 0x80 { return write(UInt8(value)) }
         writeUnsignedVarlong(UInt64(value))
     }
 

@@ -66,7 +66,7 @@ public struct Bytes: Sendable {
 
     @inlinable public subscript(index: Int) -> UInt8 {
         precondition(index >= 0 && index < count, "index outside bytes")
-        return unsafe storage.base.load(fromByteOffset: offset + index, as: UInt8.self)
+        return unsafe storage.base.load(fromByteOffset: offset &+ index, as: UInt8.self)
     }
 
     /// The bytes of `range`, sharing this memory.
@@ -88,9 +88,10 @@ public struct Bytes: Sendable {
         -> Integer
     {
         precondition(
-            index >= 0 && index <= count - MemoryLayout<Integer>.size, "index outside bytes")
+            index >= 0 && index <= count &- MemoryLayout<Integer>.size, "index outside bytes")
         return unsafe Integer(
-            bigEndian: storage.base.loadUnaligned(fromByteOffset: offset + index, as: Integer.self))
+            bigEndian: storage.base.loadUnaligned(fromByteOffset: offset &+ index, as: Integer.self)
+        )
     }
 
     /// Writes a big-endian integer in place.
@@ -99,9 +100,9 @@ public struct Bytes: Sendable {
     /// reads that part: stamping a batch's base offset is why this exists.
     @inlinable public func overwrite<Integer: FixedWidthInteger>(_ value: Integer, at index: Int) {
         precondition(
-            index >= 0 && index <= count - MemoryLayout<Integer>.size, "index outside bytes")
+            index >= 0 && index <= count &- MemoryLayout<Integer>.size, "index outside bytes")
         unsafe storage.base.storeBytes(
-            of: value.bigEndian, toByteOffset: offset + index, as: Integer.self)
+            of: value.bigEndian, toByteOffset: offset &+ index, as: Integer.self)
     }
 
     /// The same bytes in memory of their own, so that what they were cut from can go.
@@ -110,9 +111,12 @@ public struct Bytes: Sendable {
     public var array: [UInt8] { unsafe withUnsafeBytes { unsafe Array($0) } }
 
     /// The bytes as text, or nil where they are not UTF-8.
-    public var text: String? {
+    public var text: String? { text(in: 0..<count) }
+
+    /// - Precondition: the range lies inside.
+    func text(in range: Range<Int>) -> String? {
         unsafe withUnsafeBytes { memory in
-            let utf8 = unsafe memory.assumingMemoryBound(to: UInt8.self)
+            let utf8 = unsafe memory[range].assumingMemoryBound(to: UInt8.self)
             // Nearly all text is ASCII, and `String(validating:)` costs it a thousand instructions.
             if unsafe utf8.reduce(0, |) < 0x80 {
                 return unsafe String(decoding: utf8, as: UTF8.self)

@@ -52,7 +52,7 @@ package struct RecordBatchHeader: Sendable, Equatable {
     package let recordCount: Int32
 
     /// Reads the header that begins at `start`; the records after it need not be there.
-    package init(reading bytes: Bytes, at start: Int = 0) throws(BatchError) {
+    package init(reading bytes: borrowing Bytes, at start: Int = 0) throws(BatchError) {
         let available = bytes.count - start
         guard start >= 0, available > Position.magic else {
             throw .truncated(needed: Self.size, available: max(available, 0))
@@ -66,27 +66,29 @@ package struct RecordBatchHeader: Sendable, Equatable {
         guard available >= Self.size else {
             throw .truncated(needed: Self.size, available: available)
         }
+        // Of a known length, so that the compiler drops the checks of each field.
+        let fields = bytes.slice(start..<start + Self.size)
         attributes = BatchAttributes(
-            rawValue: bytes.load(at: start + Position.attributes, as: Int16.self))
+            rawValue: fields.load(at: Position.attributes, as: Int16.self))
         guard let codec = attributes.compression else {
             throw .unknownCompression(attributes.codec)
         }
         compression = codec
-        baseOffset = Offset(bytes.load(at: start + Position.baseOffset, as: Int64.self))
-        lastOffsetDelta = bytes.load(at: start + Position.lastOffsetDelta, as: Int32.self)
+        baseOffset = Offset(fields.load(at: Position.baseOffset, as: Int64.self))
+        lastOffsetDelta = fields.load(at: Position.lastOffsetDelta, as: Int32.self)
         guard Self.offsetsFit(base: baseOffset, lastDelta: lastOffsetDelta) else {
             throw .invalidOffsets(base: baseOffset.rawValue, lastDelta: lastOffsetDelta)
         }
         partitionLeaderEpoch = LeaderEpoch(
-            bytes.load(at: start + Position.partitionLeaderEpoch, as: Int32.self))
-        crc = bytes.load(at: start + Position.crc, as: UInt32.self)
-        baseTimestamp = Timestamp(bytes.load(at: start + Position.baseTimestamp, as: Int64.self))
-        maxTimestamp = Timestamp(bytes.load(at: start + Position.maxTimestamp, as: Int64.self))
-        producerID = ProducerID(bytes.load(at: start + Position.producerID, as: Int64.self))
+            fields.load(at: Position.partitionLeaderEpoch, as: Int32.self))
+        crc = fields.load(at: Position.crc, as: UInt32.self)
+        baseTimestamp = Timestamp(fields.load(at: Position.baseTimestamp, as: Int64.self))
+        maxTimestamp = Timestamp(fields.load(at: Position.maxTimestamp, as: Int64.self))
+        producerID = ProducerID(fields.load(at: Position.producerID, as: Int64.self))
         producerEpoch = ProducerEpoch(
-            bytes.load(at: start + Position.producerEpoch, as: Int16.self))
-        baseSequence = bytes.load(at: start + Position.baseSequence, as: Int32.self)
-        recordCount = bytes.load(at: start + Position.recordCount, as: Int32.self)
+            fields.load(at: Position.producerEpoch, as: Int16.self))
+        baseSequence = fields.load(at: Position.baseSequence, as: Int32.self)
+        recordCount = fields.load(at: Position.recordCount, as: Int32.self)
     }
 
     /// Whether every offset of such a batch, and the one after it, can be written down.

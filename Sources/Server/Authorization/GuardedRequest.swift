@@ -43,6 +43,7 @@ struct AccessGuard: Sendable {
     }
 
     /// Has a request restricted to what its client may do. What the client is refused, the operator hears, too.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func judge<Response: ResponseMessage>(
         _ head: RequestHead, from host: String, at now: MonotonicTime,
         _ restrict: (Access) -> Verdict<Response>

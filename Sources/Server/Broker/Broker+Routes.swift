@@ -21,13 +21,12 @@ extension Broker {
             controller: controller, view: view,
             coordinatorTopics: [configuration.offsetsTopic, configuration.transactionsTopic])
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
+        let produce = ProduceHandler(
+            view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
         let clientRoutes = [
+            Route(hot: produce, shortcut: ProduceShortcut(to: produce)),
             Route(
-                ProduceHandler(
-                    view: view, world: world, contentLimit: contentLimit,
-                    verifier: coordinators.verifier)),
-            Route(
-                FetchHandler(
+                hot: FetchHandler(
                     view: view,
                     sessions: FetchSessions(
                         limit: configuration.fetchSessionSlots, suspect: suspect),

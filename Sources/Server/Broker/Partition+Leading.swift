@@ -3,7 +3,6 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// A follower that fetches.
 struct FetchingFollower: Sendable {
@@ -155,6 +154,7 @@ extension Partition {
     func settle(_ state: inout State, moved: Bool) -> News {
         guard moved, let role = state.role else { return News() }
         log.highWatermark = role.highWatermark
+        if state.waiting.all.isEmpty, state.commits.isEmpty { return News() }
         var news = News(parked: state.waiting.all)
         while let wait = state.commits.first, wait.end <= role.highWatermark {
             state.commits.popFirst()

@@ -185,7 +185,7 @@ final class Partition: Sendable {
         }
     }
 
-    let state: Mutex<State>
+    let state: SleepingMutex<State>
     /// As in `state`, to be read without the lock.
     private let leads: Atomic<Bool>
 
@@ -200,7 +200,7 @@ final class Partition: Sendable {
         self.meter = meter
         self.context = context
         leads = Atomic(leadership.leader == context.node)
-        state = Mutex(
+        state = SleepingMutex(
             State(
                 node: context.node, leadership: leadership, role: role, configuration: configuration
             ))

@@ -31,21 +31,12 @@ struct ProduceAppend: Sendable {
     /// `budget`: it is then the first of those that are left.
     mutating func run(_ budget: inout ValidationBudget, in world: World) -> Bool {
         let now = world.clock.wall()
-        if request.topicData.count == 1, request.topicData[0].partitionData.count == 1 {
-            // The most frequent request needs no arrays that grow.
-            let topic = request.topicData[0]
-            guard
-                let part = append(
-                    topic.partitionData[0], of: topic, at: (0, 0), now, &budget, world.log)
-            else { return false }
-            response.responses = [.init(to: topic, [part])]
-            return true
-        }
+
         // The last topic that was begun may not be complete.
         for index in max(response.responses.count - 1, 0)..<request.topicData.count {
             let topic = request.topicData[index]
             if index == response.responses.count {
-                response.responses.append(.init(to: topic, []))
+                response.responses.append(.init(topic.name, topic.topicId, []))
                 response.responses[index].partitionResponses.reserveCapacity(
                     topic.partitionData.count)
             }
@@ -75,18 +66,13 @@ struct ProduceAppend: Sendable {
         part.index = data.index
         var meter: PartitionMeter?
         do throws(Refusal) {
-            let name = version >= 13 ? try cluster.topicName(topic.topicId) : topic.name
-            if InternalTopics.contains(name) {
-                throw Refusal(.invalidTopicException, "\(name) is the brokers' own topic")
-            }
-            let partition = try cluster.partition(name, data.index)
+            let partition = try cluster.partition(
+                forProducer: topic.name, topic.topicId, data.index, version: version)
             meter = partition.meter
             guard let result = try append(data.records, to: partition, now, &budget) else {
                 return nil
             }
-            part.baseOffset = result.firstOffset.rawValue
-            part.logAppendTimeMs = result.logAppendTime.rawValue
-            part.logStartOffset = result.logStartOffset.rawValue
+            part.fill(result)
             if result.isFlushDue || result.awaitsReplicas {
                 waits.append(
                     .init(
@@ -129,17 +115,33 @@ struct ProduceAppend: Sendable {
     }
 }
 
+extension ClusterView {
+    /// The partition that a produce request names: by its topic's id from version 13 on.
+    func partition(forProducer name: String, _ id: TopicID, _ index: Int32, version: Int16)
+        throws(Refusal) -> Partition
+    {
+        let name = version >= 13 ? try topicName(id) : name
+        if InternalTopics.contains(name) {
+            throw Refusal(.invalidTopicException, "\(name) is the brokers' own topic")
+        }
+        return try partition(name, index)
+    }
+}
+
 extension ProduceResponse.TopicProduceResponse {
-    fileprivate init(
-        to topic: ProduceRequest.TopicProduceData,
-        _ parts: [ProduceResponse.PartitionProduceResponse]
-    ) {
+    init(_ topic: String, _ id: TopicID, _ parts: [ProduceResponse.PartitionProduceResponse]) {
         self.init()
-        (name, topicId, partitionResponses) = (topic.name, topic.topicId, parts)
+        (name, topicId, partitionResponses) = (topic, id, parts)
     }
 }
 
 extension ProduceResponse.PartitionProduceResponse {
+    mutating func fill(_ result: AppendResult) {
+        baseOffset = result.firstOffset.rawValue
+        logAppendTimeMs = result.logAppendTime.rawValue
+        logStartOffset = result.logStartOffset.rawValue
+    }
+
     mutating func fill(_ refusal: Refusal) {
         errorCode = refusal.code.rawValue
         errorMessage = refusal.message

@@ -129,6 +129,7 @@ struct Registration: Sendable {
         }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private func ask<Request: ControllerRequest>(
         _ request: Request, _ done: @escaping Done,
         then next: @escaping @Sendable (Request.Response) -> Void

@@ -74,6 +74,7 @@ final class BrokerConsole: ConsoleBackend {
         }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func ask<Request: RequestMessage>(
         _ request: Request, version: Int16, of broker: BrokerID?, as user: String?,
         from address: String, answer: @escaping @Sendable (Request.Response?) -> Void

@@ -109,6 +109,7 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
 
     // MARK: Requests
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: ControllerRequest>(
         _ request: Request, from origin: RequestOrigin,
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
@@ -132,6 +133,7 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
     /// - Parameters:
     ///   - decide: pure; gets the machine as all decisions before it left it.
     ///   - decided: called on the quorum's loop after the decision.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func submit<Response: Sendable>(
         _ decide: @escaping @Sendable (ControllerMachine, DecisionContext) -> Decision<Response>,
         answer: @escaping @Sendable (Result<Response, Refusal>) -> Void,

@@ -68,6 +68,7 @@ struct EnvelopeHandler: RequestHandler {
     }
 
     /// Reads the request inside, and has `serve` carry out what its client may do.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private static func route<Request: GuardedRequest>(
         _: Request.Type, _ versions: ClosedRange<Int16>,
         _ serve: @escaping @Sendable (Request, RequestOrigin, @escaping Reply<Request>) -> Void

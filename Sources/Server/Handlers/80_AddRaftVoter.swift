@@ -29,6 +29,7 @@ struct QuorumLeader: Sendable {
 
     /// Answers as the leader does. A request whose answer was lost may be carried out twice; the second
     /// answer then says what the first one did.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func ask<Request: QuorumMessage>(
         _ request: Request, _ call: Call<Request.Response>
     ) where Request.Response: CodedResponse {

@@ -92,6 +92,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     /// - Parameters:
     ///   - versions: those that can say what the request says; nil for all.
     ///   - answer: called once, on the loop, maybe before this returns.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: RequestMessage>(
         _ request: Request, within milliseconds: Int64, in versions: ClosedRange<Int16>? = nil,
         _ answer: @escaping (Result<Request.Response, PeerFailure>) -> Void
@@ -322,6 +323,7 @@ extension PeerLink {
     }
 
     /// One step of a login. If it fails, the connection ends.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private func exchange<Request: RequestMessage>(
         _ request: Request, on connection: any Connection,
         _ next: @escaping (Request.Response) throws(LoginRefused) -> Void

@@ -51,9 +51,11 @@ final class Throttles: Sendable {
         hasQuotas.store(!quotas.isEmpty, ordering: .relaxed)
     }
 
+    var isEmpty: Bool { !hasQuotas.load(ordering: .relaxed) }
+
     /// Begins to count a request; nil where there are no quotas.
     func begin(_ head: RequestHead) -> Usage? {
-        hasQuotas.load(ordering: .relaxed) ? Usage(head, self) : nil
+        isEmpty ? nil : Usage(head, self)
     }
 
     /// Returns the delay in milliseconds.

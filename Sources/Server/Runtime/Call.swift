@@ -13,6 +13,14 @@ package struct RequestHead: Sendable {
     package var principal = Principal.anonymous
 }
 
+extension RequestHead {
+    init(_ header: RequestHeader, of principal: Principal = .anonymous) {
+        self.init(
+            apiKey: header.apiKey, version: header.apiVersion, correlationID: header.correlationId,
+            clientID: header.clientId, principal: principal)
+    }
+}
+
 /// How long an answer may be, where large requests are carried out, and where the operator hears of
 /// connections that are closed.
 final class AnswerRules: Sendable {
@@ -31,6 +39,7 @@ final class AnswerRules: Sendable {
     let hasBackground: Bool
     /// nil: everybody may do everything.
     let access: AccessGuard?
+    private let isGuarded: Bool
     /// nil: quotas do not count here.
     let throttles: Throttles?
     let peerLog: RateLimitedLog
@@ -47,9 +56,13 @@ final class AnswerRules: Sendable {
         self.background = background
         hasBackground = background != nil
         self.access = access
+        isGuarded = access != nil
         self.throttles = throttles
         self.peerLog = peerLog
     }
+
+    /// Whether it is all the same who asks.
+    var isUnrestricted: Bool { !isGuarded && throttles?.isEmpty != false }
 
     fileprivate var longest: Int { min(maximumBytes, maximumMemory) }
 }
@@ -74,6 +87,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
 
     /// Sends the response in the place that belongs to this request. One that is longer than an
     /// answer may be closes the connection.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func answer(_ response: Response) {
         if completion == nil, usage == nil { return send(response) }
         var response = response
@@ -95,6 +109,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     }
 
     /// The client expects no response (acks=0).
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func answerNothing() {
         if let usage { connection.mute(forMilliseconds: usage.delay()) }
         complete([], nil)
@@ -110,6 +125,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     }
 
     /// Closes the connection, where no response is possible, with a line in the log.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func close(_ reason: String) {
         if connection.loop.isCurrent {
             connection.close(because: reason, rules.peerLog)

@@ -46,7 +46,16 @@ final class Route: Sendable {
             inout ByteReader, RequestHead, any Connection, ReplySlot?, RequestMeter?, AnswerRules
         ) throws(DecodeError) -> Void
 
-    init<Handler: RequestHandler>(_ handler: Handler) {
+    /// Is tried first, where neither access rules nor quotas have a say.
+    let shortcut: ProduceShortcut?
+
+    /// Compiled once for all handlers: there are seventy, and each copy costs build time.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    convenience init(_ handler: some RequestHandler) { self.init(hot: handler) }
+
+    /// Compiled for this handler.
+    init<Handler: RequestHandler>(hot handler: Handler, shortcut: ProduceShortcut? = nil) {
+        self.shortcut = shortcut
         apiKey = Handler.Request.apiKey
         versions = Handler.versions
         announcedVersions = Handler.announcedVersions
@@ -127,12 +136,13 @@ final class RequestRouter: ConnectionHandler, Sendable {
     func opened(_ connection: any Connection) { meters?.opened(connection) }
 
     func received(frame: Bytes, on connection: any Connection) {
-        serve(frame, on: connection, as: .anonymous)
+        serve(frame, on: connection, as: nil)
     }
 
-    func serve(_ frame: Bytes, on connection: any Connection, as principal: Principal) {
+    /// - Parameter principal: nil on a listener without logins.
+    func serve(_ frame: Bytes, on connection: any Connection, as principal: Principal?) {
         do throws(DecodeError) {
-            var reader = ByteReader(frame)
+            var reader = ByteReader(frame, elements: rules.maximumElements)
             let key = APIKey(rawValue: try reader.readInt16())
             let version = try reader.readInt16()
             guard key.rawValue >= 0, key.rawValue < routes.count,
@@ -145,26 +155,37 @@ final class RequestRouter: ConnectionHandler, Sendable {
                 return reject(
                     connection, "a request of \(key) version \(version), served are \(served)")
             }
-            reader = ByteReader(frame, elements: rules.maximumElements)
-            let header = try RequestHeader(from: &reader)
+            let header = try RequestHeader(key, version, restFrom: &reader)
             if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
-            let head = RequestHead(
-                apiKey: key, version: version, correlationID: header.correlationId,
-                clientID: header.clientId, principal: principal)
-            let (start, meter) = (reader, meter(key, version, connection))
-            do throws(DecodeError) {
-                func handle() throws(DecodeError) {
-                    try route.decodeAndHandle(&reader, head, connection, nil, meter, rules)
+            let (body, meter) = (reader, meter(key, version, connection))
+            func handle() throws(DecodeError) {
+                if let shortcut = route.shortcut, rules.isUnrestricted,
+                    shortcut.serve(body, header, on: connection, meter, rules)
+                {
+                    return
                 }
-                if let meters { try meters.timing(key, handle) } else { try handle() }
-            } catch {
-                guard case .tooManyElements = error.reason, let background = rules.background else {
-                    throw error
-                }
-                serveLarge(route, start, head, connection, meter, in: background)
+                try serve(
+                    body, RequestHead(header, of: principal ?? .anonymous), by: route, connection,
+                    meter)
             }
+            if let meters { try meters.timing(key, handle) } else { try handle() }
         } catch {
             reject(connection, "a malformed request: \(error)")
+        }
+    }
+
+    private func serve(
+        _ body: ByteReader, _ head: RequestHead, by route: Route, _ connection: any Connection,
+        _ meter: RequestMeter?
+    ) throws(DecodeError) {
+        do throws(DecodeError) {
+            var reader = body
+            try route.decodeAndHandle(&reader, head, connection, nil, meter, rules)
+        } catch {
+            guard case .tooManyElements = error.reason, let background = rules.background else {
+                throw error
+            }
+            serveLarge(route, body, head, connection, meter, in: background)
         }
     }
 

@@ -275,13 +275,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         guard Request.versions.contains(header.apiVersion) else {
             throw DecodeError(.unsupportedVersion(Int(header.apiVersion)), at: 2)
         }
-        let request = try Request(from: &reader, version: header.apiVersion)
-        return (
-            request,
-            RequestHead(
-                apiKey: Request.apiKey, version: header.apiVersion,
-                correlationID: header.correlationId, clientID: header.clientId)
-        )
+        return (try Request(from: &reader, version: header.apiVersion), RequestHead(header))
     }
 
     func closed(_ connection: any Connection, reason: String) {

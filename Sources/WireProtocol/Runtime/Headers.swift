@@ -21,8 +21,15 @@ package struct RequestHeader: Sendable {
     /// every header has is read, and a version above those defined is taken to be flexible if the
     /// last one is.
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        apiKey = APIKey(rawValue: try reader.readInt16())
-        apiVersion = try reader.readInt16()
+        let key = APIKey(rawValue: try reader.readInt16())
+        try self.init(key, try reader.readInt16(), restFrom: &reader)
+    }
+
+    /// The same for whoever has read key and version.
+    package init(_ apiKey: APIKey, _ apiVersion: Int16, restFrom reader: inout ByteReader)
+        throws(DecodeError)
+    {
+        (self.apiKey, self.apiVersion) = (apiKey, apiVersion)
         correlationId = try reader.readInt32()
         let version = apiKey.requestHeaderVersion(apiVersion)
         // The client id keeps its two-byte length in every version, so that it can be read

@@ -80,8 +80,15 @@ struct TagWriter {
 }
 
 extension ByteReader {
+    /// Passes over the next byte if it is 0, as that of a structure without tagged fields is.
+    mutating func skipZero() -> Bool {
+        remaining > 0 && bytes[position] == 0 && (try? skip(1)) != nil
+    }
+
     /// Tagged fields of a structure that knows none.
+    @inline(never)
     mutating func readTaggedFields() throws(DecodeError) -> [TaggedField] {
+        if skipZero() { return [] }
         var fields: [TaggedField] = []
         var tags = try TagCursor(&self)
         while try tags.advance(&self) { fields.append(try tags.unknown(&self)) }

@@ -7,6 +7,8 @@ struct AnswerErrors: Sendable {
     /// The others, as they come.
     private(set) var codes: [Int16] = []
 
+    init(successes: UInt64) { none = successes }
+
     init(_ response: some ResponseMessage, version: Int16) {
         var (none, codes) = (none, codes)
         response.forEachErrorCode(version: version) { code in
