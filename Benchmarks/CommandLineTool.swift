@@ -10,15 +10,18 @@ enum CommandLineTool {
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
-        GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario(), CostsScenario(),
+        GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario.latency,
+        ReplicationScenario.throughput, ReplicationScenario.idle, CostsScenario(),
     ]
 
     /// What a name that stands for several scenarios makes them begin with.
-    private static let families = ["log": "logcore-", "groups": "groups-"]
+    private static let families = [
+        "log": "logcore-", "groups": "groups-", "replication": "replication-",
+    ]
 
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
-        The name `log` stands for all that begin with `logcore-`, `groups` for `groups-`.
+        The name `log` stands for all that begin with `logcore-`, so do `groups` and `replication`.
           --results         also write the table to \(Results.path)
           --rounds N        repeat each measurement N times; the best counts (3)
           --scale X         multiply the amounts of data by X (1)

@@ -3,7 +3,7 @@ internal import Glibc
 
 /// A client's blocking socket to a port of the loopback. A peer silent for two minutes is an error.
 final class BlockingSocket {
-    private let descriptor: CInt
+    let descriptor: CInt
 
     init(port: UInt16) throws(BenchmarkFailed) {
         descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)

@@ -12,7 +12,11 @@ enum LimitServer {
             throw BenchmarkFailed("a limit loop takes a name, a file and numbers")
         }
         switch (arguments[0], numbers.count) {
-        case ("receive", 1): try receive(into: try create(arguments[1]), size: numbers[0])
+        case ("receive", 1...):
+            let followers = try numbers.dropFirst().map { (port) throws(BenchmarkFailed) in
+                try BlockingSocket(port: UInt16(clamping: port))
+            }
+            try receive(into: try create(arguments[1]), size: numbers[0], followers)
         case ("sendfile", 2):
             try sendFile(try open(arguments[1]), total: numbers[0], piece: numbers[1])
         case ("requests", 2):
@@ -93,18 +97,29 @@ enum LimitServer {
 
     /// Messages of a length and `size` bytes: received whole, its CRC, one write. At the end of the
     /// stream a byte is sent back.
-    private static func receive(into file: CInt, size: Int) throws(BenchmarkFailed) {
+    ///
+    /// - Parameter followers: each gets what was written, by `sendfile`.
+    private static func receive(into file: CInt, size: Int, _ followers: [BlockingSocket])
+        throws(BenchmarkFailed)
+    {
         let connection = try accept()
         let memory = UnsafeMutableRawBufferPointer.allocate(
             byteCount: 4 + size, alignment: 16)
         defer { unsafe memory.deallocate() }
-        var sum: UInt32 = 0
-        while true {
-            guard unsafe try fill(memory, from: connection) else { break }
+        var (sum, end): (UInt32, off_t) = (0, 0)
+        while unsafe try fill(memory, from: connection) {
             let body = unsafe UnsafeRawBufferPointer(rebasing: memory[4...])
             unsafe sum ^= CRC32C.checksum(body)
             guard unsafe write(file, body.baseAddress, body.count) == body.count else {
                 throw BenchmarkFailed("cannot write: \(lastError())")
+            }
+            end += off_t(size)
+            for follower in followers {
+                var position = end - off_t(size)
+                while position < end {
+                    guard copy(file, to: follower.descriptor, &position, Int(end - position)) > 0
+                    else { throw BenchmarkFailed("cannot send: \(lastError())") }
+                }
             }
         }
         // Sent, so that the sum is not a value that nobody uses.

@@ -101,10 +101,21 @@ struct NetworkScenario: Scenario {
 }
 
 /// Receive, CRC, write and nothing else.
-func bareReceiving(_ bench: Workbench, size: Int, count: Int) throws(BenchmarkFailed) -> Double {
+///
+/// - Parameter followers: so many more such loops get it all from this one. Their time is not counted.
+func bareReceiving(_ bench: Workbench, size: Int, count: Int, followers: Int = 0)
+    throws(BenchmarkFailed) -> Double
+{
     try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+        // They are sent no length, and take four of the bytes for one.
+        let others = try (0..<followers).map { (number) throws(BenchmarkFailed) in
+            try bench.startLimit(
+                ["receive", "\(directory)/\(number)", String(size - 4)], in: directory)
+        }
+        defer { withExtendedLifetime(others) {} }
         let served = try bench.startLimit(
-            ["receive", directory + "/written", String(size)], in: directory)
+            ["receive", directory + "/written", String(size)] + others.map { String($0.port) },
+            in: directory)
         let socket = try served.connect()
         let block = message(size)
         let seconds = try served.processorSeconds { () throws(BenchmarkFailed) in

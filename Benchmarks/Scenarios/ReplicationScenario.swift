@@ -2,17 +2,28 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// Three nodes on this machine, each broker and controller, with three replicas of every partition.
-struct ReplicationScenario: Scenario {
-    let name = "replication"
-    let summary =
-        "three replicas: latency of acks=all, CPU a GB of leader and follower, idle partitions"
+enum ReplicationScenario: String, Scenario {
+    case latency, throughput, idle
+
+    var name: String { "replication-\(rawValue)" }
+    var summary: String {
+        switch self {
+        case .latency: "three replicas: acks=all beside acks=1"
+        case .throughput: "three replicas: CPU a GB of leader and follower, beside bare loops"
+        case .idle: "three replicas: what idle partitions cost"
+        }
+    }
 
     private static let topic = "replicated"
     private static let batchBytes = 1 << 20
     private static let idleSeconds = 20.0
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        try latency(bench) + throughput(bench) + idling(bench)
+        switch self {
+        case .latency: try latency(bench)
+        case .throughput: try throughput(bench)
+        case .idle: try idling(bench)
+        }
     }
 
     /// Lends the nodes, first the leader of the topic's only partition.
@@ -119,14 +130,22 @@ struct ReplicationScenario: Scenario {
         } limit: { () throws(BenchmarkFailed) in
             try bareReceiving(bench, size: size, count: count)
         }
+        let leading = try bench.best { () throws(BenchmarkFailed) in
+            try bareReceiving(bench, size: size, count: count, followers: 2)
+        }
         let sending = try bench.best { () throws(BenchmarkFailed) in
             try bareSendFile(bench, total: count << 20)
         }
         return [
             Figure(what: "acks=all, batches of 1 MiB", unit: "MB/s", ours: 1000 / clock),
             Figure(
-                what: "the leader, beside receive, CRC, write and two sendfile", unit: "CPU s/GB",
+                what:
+                    "the leader, beside receive, CRC, write and two sendfile, each measured alone",
+                unit: "CPU s/GB",
                 ours: leader, limit: receiving + 2 * sending, budget: .ratioAtMost(1.3)),
+            Figure(
+                what: "the leader, beside one bare loop that does all that for two followers",
+                unit: "CPU s/GB", ours: leader, limit: leading, budget: .ratioAtMost(1.3)),
             Figure(
                 what: "a follower, beside receive, CRC and write", unit: "CPU s/GB",
                 ours: follower, limit: receiving, budget: .ratioAtMost(1.3)),
