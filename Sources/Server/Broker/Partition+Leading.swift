@@ -3,6 +3,7 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
+internal import Synchronization
 
 /// A follower that fetches.
 struct FetchingFollower: Sendable {

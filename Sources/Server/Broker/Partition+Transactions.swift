@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusWireProtocol
 internal import LogCore
+internal import Synchronization
 
 /// What has to hold in the moment of an append.
 struct AppendTerms: Sendable {

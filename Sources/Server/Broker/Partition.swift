@@ -185,7 +185,7 @@ final class Partition: Sendable {
         }
     }
 
-    let state: SleepingMutex<State>
+    let state: Mutex<State>
     /// As in `state`, to be read without the lock.
     private let leads: Atomic<Bool>
 
@@ -200,7 +200,7 @@ final class Partition: Sendable {
         self.meter = meter
         self.context = context
         leads = Atomic(leadership.leader == context.node)
-        state = SleepingMutex(
+        state = Mutex(
             State(
                 node: context.node, leadership: leadership, role: role, configuration: configuration
             ))

@@ -29,6 +29,12 @@ struct ControllerHandler<Request: ControllerRequest>: RequestHandler {
     }
 }
 
+extension ControllerRequest where Self: NodeRequest {
+    /// What nodes ask may be asked twice. A connection that died without a word is replaced before a session of the default
+    /// length is over.
+    static var answerMilliseconds: Int64 { 5000 }
+}
+
 extension BrokerRegistrationRequest: ControllerRequest {
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
@@ -45,8 +51,6 @@ extension BrokerHeartbeatRequest: ControllerRequest {
     }
     // The next one says the same.
     var limitMilliseconds: Int64 { 5000 }
-    // A connection that died without a word is replaced before a session of the default length is over.
-    static var answerMilliseconds: Int64 { 5000 }
 }
 
 extension AllocateProducerIdsRequest: ControllerRequest {

@@ -49,6 +49,22 @@ struct ReplicationFieldTests {
         }
     }
 
+    @Test("a broker comes up although its connections die without a word while it registers")
+    func silentLinkAtStart() throws {
+        let field = try ClusterField()
+        let node = field.node(3)
+        for delay: Int64 in stride(from: 10, through: 60, by: 10) {
+            node.kill()
+            try field.scene.pass(milliseconds: 3000)
+            node.start()
+            try field.scene.pass(milliseconds: delay)
+            for link in field.scene.fabric.links where link.server.peerAddress == node.host {
+                link.cut(.server)
+            }
+            try field.until("it is up, cut off after \(delay) ms") { node.isUp }
+        }
+    }
+
     @Test(
         "all machines lose their power at once: what was acknowledged after the flush is there",
         arguments: 1...4)
