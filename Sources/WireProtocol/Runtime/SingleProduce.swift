@@ -40,10 +40,9 @@ package struct SingleProduce {
     ) -> Bytes {
         let compact = version >= 9
         var writer = ByteWriter(capacity: 80 + name.utf8.count)
-        func endStructure() { if compact { writer.write(0 as UInt8) } }
         writer.write(0 as Int32)
         writer.write(correlationID)
-        endStructure()
+        writer.endStructure(compact)
         writer.write(elementCount: 1, compact: compact)
         if version < 13 {
             writer.write(string: name, compact: compact)
@@ -61,12 +60,17 @@ package struct SingleProduce {
             writer.write(elementCount: 0, compact: compact)
             writer.write(string: nil, compact: compact)
         }
-        endStructure()
-        endStructure()
+        writer.endStructure(compact)
+        writer.endStructure(compact)
         // No throttle time.
         writer.write(0 as Int32)
-        endStructure()
+        writer.endStructure(compact)
         writer.patch(Int32(clamping: writer.count - 4), at: 0)
         return writer.finish()
     }
+}
+
+extension ByteWriter {
+    /// No tagged fields.
+    fileprivate mutating func endStructure(_ compact: Bool) { if compact { write(0 as UInt8) } }
 }
