@@ -60,12 +60,15 @@ final class ClusterFixture {
     private let command = DaemonCommandLine(
         .brokerd, files: PosixFileSystem(), hostName: "localhost")
 
+    /// Ports are taken in turn: that of a node which is down looks free to another test.
+    private static let turn = Atomic(Int.random(in: 0..<12_000))
+
     /// Below those ports that the system gives away by itself.
     static func freePort() throws -> UInt16 {
         let network = try EventLoopGroup(count: 1, world: World.posix(log: CollectedLog()))
         defer { network.shutdown(drainMilliseconds: 0) }
         for _ in 0..<100 {
-            let port = UInt16.random(in: 20_000..<32_000)
+            let port = UInt16(20_000 + turn.add(1, ordering: .relaxed).newValue % 12_000)
             let endpoint = Endpoint(host: "127.0.0.1", port: port)
             if (try? network.bind(to: endpoint, name: "probe", options: ListenerOptions())) != nil {
                 return port

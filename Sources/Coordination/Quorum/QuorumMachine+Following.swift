@@ -139,9 +139,7 @@ extension QuorumMachine {
                 countVote(
                     of: sent.peer, isGranted: false, isPreVote: request.isPreVote, at: now)
             }
-        case (.endEpoch, .resigned(var current)) where reason == .refused:
-            current.gone.insert(sent.peer)
-            role = .resigned(current)
+        case (.endEpoch, .resigned) where reason == .refused: noteGone(sent.peer)
         case (.fetch, .follower(var current)), (.fetchSnapshot, .follower(var current)),
             // A leader of an old release does not know the request, and leads nevertheless.
             (.updateVoter, .follower(var current)) where reason != .unsupported:

@@ -44,6 +44,8 @@ package struct QuorumMachine: Sendable {
     private(set) var searchStart: MonotonicTime?
     /// When to stop at the latest; nil unless the node is stopping.
     private(set) var stopDeadline: MonotonicTime?
+    /// Voters whose process was found gone while this node is stopping.
+    private var gone: Set<BrokerID> = []
     private var isStopped = false
     /// The newest state that was given to the outbox.
     private var recordedElection: ElectionState
@@ -127,11 +129,12 @@ package struct QuorumMachine: Sendable {
             guard case .leader = role else { return }
             stopDeadline = now.adding(milliseconds: settings.stopTimeout)
             resign(at: now)
-        case .voterGone(let id):
-            guard case .resigned(var current) = role else { return }
-            current.gone.insert(id)
-            role = .resigned(current)
+        case .voterGone(let id): noteGone(id)
         }
+    }
+
+    mutating func noteGone(_ voter: BrokerID) {
+        if stopDeadline != nil { gone.insert(voter) }
     }
 
     /// Does what the role asks for at this time.
@@ -154,14 +157,9 @@ package struct QuorumMachine: Sendable {
     /// A leader that stops waits for the next one, so that followers need not find out by silence.
     private func mayStop(at now: MonotonicTime) -> Bool {
         guard let stopDeadline else { return false }
-        switch role {
-        case _ where now >= stopDeadline: return true
-        case .follower: return true
-        case .resigned(let current):
-            // Without this node too few are left to elect anybody.
-            return voters.count - 1 - current.gone.count < voters.majority
-        default: return false
-        }
+        if case .follower = role { return true }
+        // Without this node too few are left to elect anybody.
+        return now >= stopDeadline || voters.count - 1 - gone.count < voters.majority
     }
 
     /// When to step the machine with `timePassed`, if nothing else happens before.

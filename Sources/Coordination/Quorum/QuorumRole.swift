@@ -63,8 +63,7 @@ package enum QuorumRole: Sendable {
         let successors: [QuorumReplica]
         /// Those that know of the end of the epoch.
         var informed: Set<BrokerID> = []
-        /// Those whose process is gone.
-        var gone: Set<BrokerID> = []
+
         var deadline: MonotonicTime
     }
 }

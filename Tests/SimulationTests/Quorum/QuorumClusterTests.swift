@@ -77,6 +77,28 @@ struct QuorumClusterTests {
         #expect(cluster.rules.violation == nil)
     }
 
+    @Test("a leader that stops does not wait for a candidate that is gone")
+    func allStop() throws {
+        let cluster = QuorumCluster(seed: 1, voters: 3)
+        cluster.startAll()
+        #expect(cluster.run(milliseconds: 12_000) { $0.active != nil })
+        cluster.run(milliseconds: 1000)
+        let leader = try #require(cluster.active?.id)
+        let others = [1, 2, 3].map { BrokerID($0) }.filter { $0 != leader }
+        // So the candidate needs the leader's vote.
+        cluster.crash(others[0], losingPower: true)
+        cluster.step(leader, .stopAsked)
+        let hasVoted = cluster.run(milliseconds: 3000) {
+            if case .unattached? = $0.nodes[leader]?.machine?.role { true } else { false }
+        }
+        try #require(hasVoted)
+        for id in others {
+            cluster.crash(id, losingPower: false)
+            cluster.step(leader, .voterGone(id))
+        }
+        #expect(cluster.run(milliseconds: 100) { $0.nodes[leader]?.machine == nil })
+    }
+
     @Test("a voter whose address has changed gets it into the log", arguments: 1...3)
     func changedAddress(id: Int32) {
         let cluster = QuorumCluster(seed: 2, voters: 3)
