@@ -12,9 +12,9 @@ struct TransactionsScenario: Scenario {
     private static let records = 100
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
-        let count = bench.scaled(500)
+        let count = bench.scaled(2000)
         let empty = try bench.best { () throws(BenchmarkFailed) in
-            try Self.measure(bench, count, partitions: 1, records: 0, isTransactional: true)
+            try Self.measure(bench, count, partitions: 1, records: 0, .firstGeneration)
                 .processor
         }
         var figures = [Figure(what: "without records, 1 partition", unit: "CPU ms", ours: empty)]
@@ -23,24 +23,37 @@ struct TransactionsScenario: Scenario {
             let (ours, limit) = try bench.compare { () throws(BenchmarkFailed) in
                 let cost = try Self.measure(
                     bench, count, partitions: partitions, records: Self.records,
-                    isTransactional: true)
+                    .firstGeneration)
                 clock = min(clock, cost.clock)
                 return cost.processor
             } limit: { () throws(BenchmarkFailed) in
                 try Self.measure(
                     bench, count, partitions: partitions, records: Self.records,
-                    isTransactional: false
+                    .idempotent
                 ).processor
             }
             figures.append(
                 Figure(
-                    what: "\(Self.records) records over \(partitions) partitions", unit: "CPU ms",
+                    what:
+                        "\(Self.records) records over \(partitions) partition\(partitions == 1 ? "" : "s")",
+                    unit: "CPU ms",
                     ours: ours, limit: limit,
                     budget: partitions == 10 ? .ratioAtMost(1.5) : nil))
             figures.append(
                 Figure(
                     what: "the same, by the clock, one after another", unit: "ms", ours: clock))
         }
+        let (second, plain) = try bench.compare { () throws(BenchmarkFailed) in
+            try Self.measure(bench, count, partitions: 10, records: Self.records, .secondGeneration)
+                .processor
+        } limit: { () throws(BenchmarkFailed) in
+            try Self.measure(bench, count, partitions: 10, records: Self.records, .idempotent)
+                .processor
+        }
+        figures.append(
+            Figure(
+                what: "over 10 partitions, by a client with KIP-890", unit: "CPU ms", ours: second,
+                limit: plain))
         // The coordinator's first record; the data; ten markers and the coordinator's other two.
         let (with, without) = try bench.compare { () throws(BenchmarkFailed) in
             try Self.bare(bench, count, requests: [(1, 1), (10, 100), (12, 1)])
@@ -75,7 +88,8 @@ struct TransactionsScenario: Scenario {
 
     /// Milliseconds of the broker's processor, and of the clock, for one transaction.
     private static func measure(
-        _ bench: Workbench, _ count: Int, partitions: Int, records: Int, isTransactional: Bool
+        _ bench: Workbench, _ count: Int, partitions: Int, records: Int,
+        _ kind: TransactionProducer.Kind
     ) throws(BenchmarkFailed) -> (processor: Double, clock: Double) {
         try bench.withDirectory { (directory) throws(BenchmarkFailed) in
             let broker = try bench.startBroker(
@@ -83,7 +97,7 @@ struct TransactionsScenario: Scenario {
             let client = KafkaClient(socket: try broker.connect())
             try client.createTopic("t", partitions: partitions)
             var producer = try TransactionProducer(
-                client, partitions: partitions, isTransactional: isTransactional)
+                client, partitions: partitions, kind)
             for _ in 0..<10 { try producer.send(records) }
             let start = monotonicSeconds()
             let seconds = try broker.processorSeconds { () throws(BenchmarkFailed) in
@@ -98,6 +112,9 @@ struct TransactionsScenario: Scenario {
 
 /// An idempotent producer to all partitions of the topic `t`, with transactions or without.
 private struct TransactionProducer {
+    enum Kind { case idempotent, firstGeneration, secondGeneration }
+
+    private let kind: Kind
     private let client: KafkaClient
     private let partitions: Int32
     private let transactionalID: String?
@@ -105,11 +122,12 @@ private struct TransactionProducer {
     private let value = Bytes([UInt8](repeating: 7, count: 1000))
 
     init(
-        _ client: KafkaClient, partitions: Int, isTransactional: Bool
+        _ client: KafkaClient, partitions: Int, _ kind: Kind
     ) throws(BenchmarkFailed) {
         self.client = client
         self.partitions = Int32(partitions)
-        transactionalID = isTransactional ? "benchmark" : nil
+        self.kind = kind
+        transactionalID = kind == .idempotent ? nil : "benchmark"
         if let transactionalID {
             var find = FindCoordinatorRequest()
             (find.key, find.keyType) = (transactionalID, 1)
@@ -150,16 +168,21 @@ private struct TransactionProducer {
 
     /// One transaction, or the same records without.
     mutating func send(_ records: Int) throws(BenchmarkFailed) {
-        if let transactionalID { try addPartitions(transactionalID) }
+        if let transactionalID, kind == .firstGeneration { try addPartitions(transactionalID) }
         if records > 0 { try produce(records / Int(partitions)) }
         guard let transactionalID else { return }
         var end = EndTxnRequest()
         (end.transactionalId, end.committed) = (transactionalID, true)
         (end.producerId, end.producerEpoch) = (producer.id.rawValue, producer.epoch.rawValue)
-        let (request, client) = (end, client)
-        try Self.retry { () throws(BenchmarkFailed) in
-            try client.call(request, version: 3).errorCode
+        var answer = EndTxnResponse()
+        try Self.retry { [client, kind] () throws(BenchmarkFailed) in
+            answer = try client.call(end, version: kind == .secondGeneration ? 5 : 3)
+            return answer.errorCode
         }
+        if kind == .firstGeneration { return }
+        producer = .init(
+            id: ProducerID(answer.producerId), epoch: ProducerEpoch(answer.producerEpoch),
+            baseSequence: 0)
     }
 
     private func addPartitions(_ transactionalID: String) throws(BenchmarkFailed) {
@@ -190,8 +213,9 @@ private struct TransactionProducer {
         (produce.acks, produce.timeoutMs, produce.topicData) = (-1, 30_000, [data])
         produce.transactionalId = transactionalID
         let (request, client) = (produce, client)
+        let version = kind == .secondGeneration ? 12 : KafkaClient.produceVersion
         try Self.retry { () throws(BenchmarkFailed) in
-            let answer = try client.call(request, version: KafkaClient.produceVersion)
+            let answer = try client.call(request, version: version)
             return answer.responses.first?.partitionResponses.map(\.errorCode).max() ?? -1
         }
         producer.baseSequence += Int32(recordsEach)

@@ -47,10 +47,13 @@ struct TransactionTests {
         }
     }
 
-    @Test("a marker that no other replica has is on disk before its transaction is over")
-    func markerSyncs() throws {
+    @Test(
+        "a broker that is alone syncs the marker of an abort, and that of a commit if it is asked to",
+        arguments: [true, false], [true, false])
+    func markerSyncs(commit: Bool, flushes: Bool) throws {
         let disk = HeldDisk(holding: "t-0")
-        let fixture = try BrokerFixture(few, files: disk)
+        let fixture = try BrokerFixture(
+            few + ["log.acknowledge.after.flush=\(flushes)"], files: disk)
         try fixture.connect().createTopic(
             "t")
         let producer = TransactionalClient("id", timeout: 60_000, isSecondGeneration: false) { _ in
@@ -59,11 +62,11 @@ struct TransactionTests {
         #expect(try producer.begin() == 0)
         #expect(try producer.send(["a"], to: "t") == 0)
         let before = disk.syncs.load(ordering: .relaxed)
-        #expect(try producer.end(commit: true) == 0)
+        #expect(try producer.end(commit: commit) == 0)
         // The next transaction begins when the markers are acknowledged.
         try eventually { try producer.add("t", [0]) == 0 }
         let syncs = disk.syncs.load(ordering: .relaxed) - before
-        #expect(syncs == 1)
+        #expect(syncs == (commit && !flushes ? 0 : 1))
     }
 
     @Test("a batch of a later epoch does not keep a transaction from ending")
@@ -271,6 +274,16 @@ struct TransactionTests {
 
 @Suite("Transactions in a cluster", .serialized)
 struct ClusterTransactionTests {
+    /// A partition whose last replica in sync stops has no leader.
+    private func awaitReplicas(in cluster: ClusterFixture, at node: Int) throws {
+        let client = try cluster.connect(to: node)
+        for topic in ["t", "__consumer_offsets", "__transaction_state"] {
+            try eventually {
+                try client.partitions(of: topic).allSatisfy { $0.isrNodes.count > 1 }
+            }
+        }
+    }
+
     @Test(
         "transactions over three brokers go on while each of them is away in turn",
         arguments: [1, 2])
@@ -290,7 +303,12 @@ struct ClusterTransactionTests {
                 #expect(try producer.send([value], to: "t", 0) == 0)
                 #expect(try producer.sendOffset(Int64(round), of: "t", group: "g") == 0)
                 // In the middle of a transaction.
-                if commit { cluster.stop(round) } else { try cluster.start([round]) }
+                if commit {
+                    try awaitReplicas(in: cluster, at: round)
+                    cluster.stop(round)
+                } else {
+                    try cluster.start([round])
+                }
                 #expect(try producer.send([value], to: "t", 1) == 0)
                 #expect(try producer.send([value], to: "t", 2) == 0)
                 #expect(try producer.end(commit: commit) == 0)

@@ -3,9 +3,11 @@ import Testing
 
 @Suite("Transactions in the simulator")
 struct TransactionSeedTests {
-    @Test("transactions are whole, once, and end, whatever goes wrong")
-    func legal() throws {
-        #expect(try TransactionSeed(seed: 1).run().batches > 0)
+    @Test(
+        "transactions are whole, once, and end, whatever goes wrong",
+        arguments: [1, 5, 10] as [UInt64])
+    func legal(seed: UInt64) throws {
+        #expect(try TransactionSeed(seed: seed).run().batches > 0)
     }
 
     /// What is noticed of broken transactions, one of these.

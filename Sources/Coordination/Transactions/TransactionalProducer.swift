@@ -59,17 +59,14 @@ package struct TransactionalProducer: Equatable, Sendable {
     ]
 
     /// The partitions that the transaction has written to, in order.
-    package var partitions: [TopicPartition] {
-        switch phase {
-        case .ongoing(let partitions), .ending(_, let partitions): partitions.sorted()
-        case .empty, .ended: []
-        }
-    }
+    package var partitions: [TopicPartition] { partitionSet.sorted() }
 
-    var partitionCount: Int {
+    var partitionCount: Int { partitionSet.count }
+
+    private var partitionSet: Set<TopicPartition> {
         switch phase {
-        case .ongoing(let partitions), .ending(_, let partitions): partitions.count
-        case .empty, .ended: 0
+        case .ongoing(let partitions), .ending(_, let partitions): partitions
+        case .empty, .ended: []
         }
     }
 }
@@ -105,7 +102,7 @@ extension TransactionalProducer {
         _ outcome: Outcome, fencing: Bool, at now: Timestamp
     ) -> TransactionalProducer {
         var next = self
-        next.phase = .ending(outcome, Set(partitions))
+        next.phase = .ending(outcome, partitionSet)
         if fencing, epoch.rawValue < .max { next.epoch = ProducerEpoch(epoch.rawValue + 1) }
         next.changed = now
         return next

@@ -15,7 +15,7 @@ package struct KnownProducer: Sendable, Equatable {
 extension ProducerID {
     /// Who writes the transactions of an embedded store (`StoreTransactions`). Clusters give ids from 0
     /// on, and never get so far.
-    static let embeddedStore = ProducerID(0x4150_5553_0000_0001)
+    package static let embeddedStore = ProducerID(0x4150_5553_0000_0001)
 }
 
 extension Log {

@@ -169,10 +169,7 @@ extension Partition {
         "fewer replicas are in sync than min.insync.replicas asks for")
 
     /// Calls `body` once when the records of an append may be acknowledged (nil) or will not be, from any
-    /// thread, maybe this one.
-    ///
-    /// What awaits no replica is synced. For markers this matters: if a power cut took one after its
-    /// coordinator had noted the end, the transaction would stay open for ever.
+    /// thread, maybe this one. What awaits no replica is synced.
     func whenAcknowledged(
         _ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void
     ) {

@@ -1,5 +1,6 @@
 internal import ApusCoordination
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 internal import LogCore
 internal import Synchronization
@@ -23,6 +24,19 @@ struct AppendedMarker: Sendable {
     let isCommit: Bool
     /// The next transaction has the marker's epoch (KIP-890); else that of the last one.
     let raisesEpoch: Bool
+    let coordinatorEpoch: Int32
+    /// If a power cut takes it, the next start ends the transaction (`TransactionRecovery`).
+    var mayBeLost = false
+
+    func batch(at now: Timestamp) throws(CompressionError) -> Bytes {
+        var builder = RecordBatchBuilder(
+            producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: -1),
+            isTransactional: true, isControl: true, capacity: 128)
+        builder.append(
+            .endTransaction(isCommit ? .commit : .abort, coordinatorEpoch: coordinatorEpoch),
+            timestamp: now)
+        return try builder.build()
+    }
 }
 
 /// Transactions that are about to begin in a partition: their coordinator is asked, or was asked and has
@@ -99,6 +113,16 @@ extension Partition {
             }
             return .verified(token)
         }
+    }
+
+    /// As for records. A marker without another replica is synced unless it may be lost: else a power cut
+    /// could leave its transaction open for ever.
+    func whenAcknowledged(
+        _ marker: AppendedMarker, _ result: AppendResult,
+        _ body: @escaping @Sendable (Refusal?) -> Void
+    ) {
+        if marker.mayBeLost, !result.isFlushDue, !result.awaitsReplicas { return body(nil) }
+        whenAcknowledged(result, body)
     }
 
     private func knownProducer(_ id: ProducerID) throws(Refusal) -> KnownProducer? {

@@ -80,7 +80,8 @@ final class PartitionSet: Sendable {
         if isStart { return }
         for topic in removed { world.log(.info, "topic \(topic.name) deleted") }
         for topic in changes.topics(.made).compactMap({ image.topic($0) }) {
-            world.log(.info, "topic \(topic.name) made, \(topic.partitions.count) partitions")
+            let count = topic.partitions.count
+            world.log(.info, "topic \(topic.name) made, \(count) partition\(count == 1 ? "" : "s")")
         }
     }
 

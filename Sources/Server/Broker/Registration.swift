@@ -7,9 +7,9 @@ internal import LogCore
 /// Makes a broker that starts known to the cluster: where its replicas lie, its listeners and log
 /// directories, that it is alive and able to lead.
 ///
-/// Steps, each after the one before is committed: the metadata is known here; replicas that may lie in
-/// a missing log directory are marked; the broker is registered; the controller learns where the other
-/// replicas lie; the broker is unfenced; topics of an embedded store are adopted.
+/// Steps, each after the one before is committed: the metadata is known here; transactions that a power cut
+/// has left are ended; replicas that may lie in a missing log directory are marked; the broker is registered;
+/// the controller learns where the other replicas lie; the broker is unfenced; topics of an embedded store are adopted.
 ///
 /// A start may end after any of them. Only the last registration shows that a directory is missing, so
 /// replicas that may lie there are marked before it is replaced.
@@ -37,6 +37,7 @@ struct Registration: Sendable {
             do throws(StartError) {
                 let image = replay.published
                 let survey = try ReplicaSurvey(storage, image, node: node)
+                storage.recoverTransactions(image, configuration)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
                     register(survey, done) { epoch in

@@ -179,7 +179,7 @@ extension Storage {
     }
 
     /// The directories that hold a log which can be the replica's.
-    fileprivate func places(of partition: TopicPartition, _ topicID: TopicID) -> [Int] {
+    func places(of partition: TopicPartition, _ topicID: TopicID) -> [Int] {
         directories.indices.filter { index in
             guard let log = directories[index].log(partition) else { return false }
             return log.topicID == topicID || log.topicID == .zero

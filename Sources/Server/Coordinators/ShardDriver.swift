@@ -33,6 +33,15 @@ private enum Absence {
     }
 }
 
+/// Waits at a partition for a driver. Called through the protocol, the driver's own code would run
+/// unspecialised.
+private final class Watcher: PartitionWaiter {
+    private let body: @Sendable () -> Void
+
+    init(_ body: @escaping @Sendable () -> Void) { self.body = body }
+    func wake(at _: Int) { body() }
+}
+
 /// Runs a coordinator's shard of one partition of its topic, on one event loop: that loop takes every
 /// step, so they come one after another, and its timers are the shard's.
 ///
@@ -46,7 +55,7 @@ private enum Absence {
 /// was appended before them is committed.
 ///
 /// `@unchecked Sendable`: the variables are touched on `loop` alone; the rest never changes.
-final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: PartitionWaiter, @unchecked Sendable {
+final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendable {
     typealias Step = @Sendable (inout Shard, ShardCall) -> [Shard.Effect]
     /// Called on the driver's loop, when what the order rests on is committed.
     typealias OrderHandler = @Sendable (Shard.Order, ShardDriver<Shard>) -> Void
@@ -61,7 +70,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: PartitionWaiter, @
     let partition: Partition
     /// That in which the shard is led here.
     let epoch: LeaderEpoch
-    private let loop: any EventLoop
+    let loop: any EventLoop
     private let loader: ShardLoader<Shard>
     private let compression: Compression
     private let handleOrder: OrderHandler
@@ -70,6 +79,8 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: PartitionWaiter, @
     /// nil unless active; `absence` is why.
     private var shard: Shard?
     private var absence = Absence.loading
+    /// Of the high watermark, while the shard is active.
+    private var watcher: Watcher?
     private var cluster: MetadataImage
     /// Requests that came before the shard was loaded; nil when none may wait any more.
     private var early: [@Sendable () -> Void]? = []
@@ -83,11 +94,12 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: PartitionWaiter, @
     private var timers: [Shard.Timer: TimerToken] = [:]
 
     init(
-        _ loader: ShardLoader<Shard>, loop: any EventLoop, compression: Compression,
+        of partition: Partition, _ loader: ShardLoader<Shard>, loop: any EventLoop,
+        compression: Compression,
         cluster: MetadataImage, handleOrder: @escaping OrderHandler
     ) {
         self.loader = loader
-        partition = loader.partition
+        self.partition = partition
         epoch = partition.leaderEpoch
         self.loop = loop
         self.cluster = cluster
@@ -95,10 +107,6 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: PartitionWaiter, @
         self.handleOrder = handleOrder
     }
 
-    /// The partition's high watermark moved.
-    func wake(at _: Int) {
-        loop.enter { [self] in sendCommitted() }
-    }
 }
 
 // MARK: From any thread
@@ -161,7 +169,7 @@ extension ShardDriver where Shard: ~Copyable {
             do throws(Refusal) {
                 let result = try append(batch, .marker(marker))
                 shard?.replayEnd(of: marker.writer.id, isCommit: marker.isCommit)
-                partition.whenAcknowledged(result, done)
+                partition.whenAcknowledged(marker, result, done)
             } catch {
                 done(error)
             }
@@ -227,7 +235,9 @@ extension ShardDriver where Shard: ~Copyable {
             shard = loaded.take()
             // It may have changed meanwhile.
             shard?.cluster = cluster
-            partition.park(self)
+            let watcher = Watcher { [self] in loop.enter { [self] in sendCommitted() } }
+            self.watcher = watcher
+            partition.park(watcher)
             carryOut(loaded.effects)
             submitEarlyRequests()
         case .failure(let error):
@@ -245,7 +255,7 @@ extension ShardDriver where Shard: ~Copyable {
         orders = CommittedOutputs()
         for token in timers.values { loop.cancel(token) }
         timers = [:]
-        partition.unpark(self)
+        if let watcher = watcher.take() { partition.unpark(watcher) }
         let refused = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
         waiting = [:]
         for (_, answer) in refused { answer(.failure(absence.refusal(Shard.subject))) }

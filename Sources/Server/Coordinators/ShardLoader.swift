@@ -22,7 +22,7 @@ final class LoadedShard<Shard: CoordinatorShard & ~Copyable>: Sendable {
 
 /// Reads a shard's state from its partition. Blocks; for a background thread.
 struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
-    let partition: Partition
+    let log: Log
     let world: World
     /// How much is read at once; a larger batch is read alone.
     let pieceBytes: Int
@@ -42,7 +42,7 @@ extension ShardLoader where Shard: ~Copyable {
     func load(in cluster: MetadataImage) throws(LogReadError) -> LoadedShard<Shard> {
         let start = world.clock.monotonic()
         var shard = make(cluster)
-        var batches = try LogBatches(of: partition.log, pieceBytes: pieceBytes)
+        var batches = try LogBatches(of: log, pieceBytes: pieceBytes)
         var count = 0
         while let batch = try batches.nextBatch() {
             count += try replay(batch, from: batches.file, into: &shard)
@@ -50,7 +50,8 @@ extension ShardLoader where Shard: ~Copyable {
         if count > 0 {
             let time = world.clock.monotonic().milliseconds(since: start)
             world.log(
-                .info, "\(Shard.subject) of \(partition.id) loaded: \(count) records in \(time) ms")
+                .info,
+                "\(Shard.subject) of \(log.topicPartition) loaded: \(count) records in \(time) ms")
         }
         let effects = shard.activate(
             at: ShardTime(monotonic: world.clock.monotonic(), wall: world.clock.wall()))

@@ -85,9 +85,9 @@ extension ShardSet where Shard: ~Copyable {
         of partition: Partition, on loop: any EventLoop, _ image: MetadataImage
     ) -> Driver {
         let loader = ShardLoader(
-            partition: partition, world: world, pieceBytes: topic.loadBytes, make: make)
+            log: partition.log, world: world, pieceBytes: topic.loadBytes, make: make)
         return Driver(
-            loader, loop: loop, compression: topic.compression, cluster: image,
+            of: partition, loader, loop: loop, compression: topic.compression, cluster: image,
             handleOrder: handleOrder)
     }
 
@@ -116,7 +116,8 @@ extension ShardSet where Shard: ~Copyable {
     }
 
     private func driver(of id: String) throws(Refusal) -> Driver {
-        guard let partition = partition(of: id, in: view.now.image) else {
+        let cluster = view.now
+        guard let partition = partition(of: id, in: cluster.image) else {
             throw Refusal(.coordinatorNotAvailable, "\(topic.name) does not exist yet")
         }
         guard let driver = driver(ofPartition: partition.partition) else {

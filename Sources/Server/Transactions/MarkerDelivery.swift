@@ -9,6 +9,8 @@ typealias TransactionCoordinator = ShardSet<TransactionShard>
 
 /// Brings the markers of transactions to the leaders of their partitions.
 ///
+/// Those for this broker are written at once, on the loop of their shard.
+///
 /// One request a leader is under way, with whatever came while the last one was: markers of many
 /// transactions travel together. States of a marker in one partition: *waiting* for its leader's last
 /// request to be answered; *sent*; *resting*, after an error or where nobody leads, until it is sent to
@@ -23,9 +25,10 @@ final class MarkerDelivery: @unchecked Sendable {
         let order: MarkerOrder
         let sender: TransactionCoordinator.Driver
         var partitions: [TopicPartition]
+        var hasRested = false
 
         func with(_ partitions: [TopicPartition]) -> Parcel {
-            Parcel(order: order, sender: sender, partitions: partitions)
+            Parcel(order: order, sender: sender, partitions: partitions, hasRested: hasRested)
         }
     }
 
@@ -48,6 +51,7 @@ final class MarkerDelivery: @unchecked Sendable {
     }
     /// Transactions with markers that nobody took, for whoever asks.
     let restingCount = Atomic(0)
+    private var isStopped = false
     private var timer: TimerToken?
     private var pause = pauses.lowerBound
 
@@ -66,7 +70,8 @@ final class MarkerDelivery: @unchecked Sendable {
 
     /// Carries out an order of a shard. From any thread.
     func deliver(_ order: MarkerOrder, for sender: TransactionCoordinator.Driver) {
-        loop.execute { [self] in
+        // Not in the middle of the shard's step.
+        sender.loop.execute { [self] in
             route(Parcel(order: order, sender: sender, partitions: order.partitions))
         }
     }
@@ -74,7 +79,7 @@ final class MarkerDelivery: @unchecked Sendable {
     /// Nothing more is sent.
     func stop() {
         loop.execute { [self] in
-            (waiting, resting) = ([:], [])
+            (isStopped, waiting, resting) = (true, [:], [])
             if let timer { loop.cancel(timer) }
             timer = nil
             peers.close()
@@ -83,22 +88,40 @@ final class MarkerDelivery: @unchecked Sendable {
 
     // MARK: Sending
 
+    /// From any loop.
     private func route(_ parcel: Parcel) {
-        let image = view.now.image
+        let cluster = view.now
         var byLeader: [BrokerID: [TopicPartition]] = [:]
-        var gone: [TopicPartition] = []
+        var (here, gone): ([TopicPartition], [TopicPartition]) = ([], [])
+        var topic: TopicImage?
         for partition in parcel.partitions {
-            if let leader = image.partition(partition)?.leader {
-                byLeader[leader, default: []].append(partition)
-            } else {
-                gone.append(partition)
+            if topic?.name != partition.topic {
+                topic = cluster.image.topic(named: partition.topic)
+            }
+            switch topic?[partition.partition]?.leader {
+            case nil: gone.append(partition)
+            case own?: here.append(partition)
+            case let leader?: byLeader[leader, default: []].append(partition)
             }
         }
         if !gone.isEmpty { report(gone, parcel) }
-        if let leaderless = byLeader.removeValue(forKey: .none) { rest(parcel.with(leaderless)) }
+        if !byLeader.isEmpty { loop.enter { [self, byLeader] in send(parcel, byLeader) } }
+        if here.isEmpty { return }
+        let local = parcel.with(here)
+        writer.write(local.appended, to: here) { [self] codes in
+            // The answer may come in the middle of another shard's step.
+            local.sender.loop.execute { [self] in conclude(local, codes) }
+        }
+    }
+
+    private func send(_ parcel: Parcel, _ byLeader: [BrokerID: [TopicPartition]]) {
         for (leader, partitions) in byLeader.sorted(by: { $0.key < $1.key }) {
-            waiting[leader, default: []].append(parcel.with(partitions))
-            sendWaiting(to: leader)
+            if leader == .none {
+                rest(parcel.with(partitions))
+            } else {
+                waiting[leader, default: []].append(parcel.with(partitions))
+                sendWaiting(to: leader)
+            }
         }
     }
 
@@ -119,12 +142,7 @@ final class MarkerDelivery: @unchecked Sendable {
         waiting[leader] = later.isEmpty ? nil : later
         let request = WriteTxnMarkersRequest(parcels.map(\.marker))
         let sent = parcels
-        if leader == own {
-            busy.insert(leader)
-            writer.write(request) { [self] response in
-                loop.execute { [self] in answered(response, by: leader, sent) }
-            }
-        } else if let link = peers.link(to: leader) {
+        if let link = peers.link(to: leader) {
             busy.insert(leader)
             link.call(request, within: Self.limit) { [self] result in
                 answered(try? result.get(), by: leader, sent)
@@ -141,27 +159,30 @@ final class MarkerDelivery: @unchecked Sendable {
         busy.remove(leader)
         let codes = response?.codes ?? [:]
         for parcel in parcels {
-            var (done, again): ([TopicPartition], [TopicPartition]) = ([], [])
-            for partition in parcel.partitions {
-                let code = codes[parcel.order.producer.id]?[partition] ?? .notLeaderOrFollower
-                switch MarkerFate(code) {
-                case .done: done.append(partition)
-                case .again: again.append(partition)
-                case .fenced:
-                    log(
-                        .warn,
-                        "\(partition) refuses to end the transaction of "
-                            + "'\(parcel.order.transactionalID)': another coordinator has (\(code))"
-                    )
-                }
-            }
-            if !done.isEmpty {
-                pause = Self.pauses.lowerBound
-                report(done, parcel)
-            }
-            if !again.isEmpty { rest(parcel.with(again)) }
+            let own = codes[parcel.order.producer.id]
+            conclude(parcel, parcel.partitions.map { own?[$0] ?? .notLeaderOrFollower })
         }
         sendWaiting(to: leader)
+    }
+
+    /// From any loop.
+    ///
+    /// - Parameter codes: of the parcel's partitions, in their order.
+    private func conclude(_ parcel: Parcel, _ codes: [ErrorCode]) {
+        var (done, again): ([TopicPartition], [TopicPartition]) = ([], [])
+        for (partition, code) in zip(parcel.partitions, codes) {
+            switch MarkerFate(code) {
+            case .done: done.append(partition)
+            case .again: again.append(partition)
+            case .fenced:
+                log(
+                    .warn,
+                    "\(partition) refuses to end the transaction of "
+                        + "'\(parcel.order.transactionalID)': another coordinator has (\(code))")
+            }
+        }
+        if !done.isEmpty { report(done, parcel) }
+        if !again.isEmpty { loop.enter { [self, again] in rest(parcel.with(again)) } }
     }
 
     private func report(_ partitions: [TopicPartition], _ parcel: Parcel) {
@@ -175,7 +196,10 @@ final class MarkerDelivery: @unchecked Sendable {
 
     private func rest(_ parcel: Parcel) {
         // The next coordinator sends them all.
-        if parcel.sender.partition.leaderEpoch != parcel.sender.epoch { return }
+        if isStopped || parcel.sender.partition.leaderEpoch != parcel.sender.epoch { return }
+        if resting.isEmpty, !parcel.hasRested { pause = Self.pauses.lowerBound }
+        var parcel = parcel
+        parcel.hasRested = true
         resting.append(parcel)
         if timer != nil { return }
         timer = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in
@@ -189,6 +213,12 @@ final class MarkerDelivery: @unchecked Sendable {
 }
 
 extension MarkerDelivery.Parcel {
+    fileprivate var appended: AppendedMarker {
+        AppendedMarker(
+            writer: order.producer, isCommit: order.outcome == .commit,
+            raisesEpoch: order.transactionVersion >= 2, coordinatorEpoch: sender.epoch.rawValue)
+    }
+
     fileprivate var marker: WriteTxnMarkersRequest.WritableTxnMarker {
         var marker = WriteTxnMarkersRequest.WritableTxnMarker()
         marker.producerId = order.producer.id.rawValue

@@ -1,6 +1,5 @@
 internal import ApusCoordination
 internal import ApusPrimitives
-internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// Writes the markers that end transactions into partitions that this broker leads.
@@ -8,8 +7,6 @@ internal import ApusWireProtocol
 /// Those of `__consumer_offsets` go through the group coordinator, which then makes the
 /// transaction's offsets count, or forgets them.
 struct MarkerWriter: Sendable {
-    private typealias Marker = WriteTxnMarkersRequest.WritableTxnMarker
-
     let view: CurrentView
     let groups: GroupCoordinator
     let clock: any Clock
@@ -19,42 +16,53 @@ struct MarkerWriter: Sendable {
         _ request: WriteTxnMarkersRequest,
         _ done: @escaping @Sendable (WriteTxnMarkersResponse) -> Void
     ) {
-        let cluster = view.now
-        let count = request.markers.reduce(0) { $0 + $1.partitionCount }
-        let gathered = Gathered<ErrorCode>(count) { codes in
-            done(WriteTxnMarkersResponse(codes, of: request))
+        let gathered = Gathered<[ErrorCode]>(request.markers.count) { codes in
+            done(WriteTxnMarkersResponse(Array(codes.joined()), of: request))
         }
-        var place = 0
-        for marker in request.markers {
-            for topic in marker.topics {
-                for index in topic.partitionIndexes {
-                    let own = place
-                    place += 1
-                    write(marker, topic.name, index, in: cluster) { refusal in
-                        gathered.put(refusal?.codeForCoordinator ?? .noError, at: own)
-                    }
-                }
+        for (place, marker) in request.markers.enumerated() {
+            write(marker.appended, to: marker.partitions) { gathered.put($0, at: place) }
+        }
+    }
+
+    /// The same for one transaction. `done` gets a code for each partition, in their order.
+    func write(
+        _ marker: AppendedMarker, to partitions: [TopicPartition],
+        _ done: @escaping @Sendable ([ErrorCode]) -> Void
+    ) {
+        let (cluster, now) = (view.now, clock.wall())
+        var marker = marker
+        // Aborted records without their marker could pass for those of a later transaction.
+        marker.mayBeLost =
+            marker.isCommit && cluster.settings.recoversTransactions(in: cluster.image)
+        guard let batch = try? marker.batch(at: now) else {
+            return done(partitions.map { _ in .unknownServerError })
+        }
+        let gathered = Gathered(partitions.count, then: done)
+        for (place, id) in partitions.enumerated() {
+            // Each log writes its offset into the batch.
+            write(marker, batch.detached, to: id, in: cluster, at: now) {
+                gathered.put($0?.codeForCoordinator ?? .noError, at: place)
             }
         }
     }
 
     private func write(
-        _ marker: Marker, _ topic: String, _ index: Int32, in cluster: ClusterView,
+        _ marker: AppendedMarker, _ batch: Bytes, to id: TopicPartition, in cluster: ClusterView,
+        at now: Timestamp,
         _ done: @escaping @Sendable (Refusal?) -> Void
     ) {
         do throws(Refusal) {
-            let partition = try cluster.partition(topic, index)
-            let batch = try marker.batch(at: clock.wall())
-            if topic != CoordinatorTopic.offsets {
+            let partition = try cluster.partition(id.topic, id.partition.rawValue)
+            if id.topic != CoordinatorTopic.offsets {
                 let result = try partition.append(
-                    batch, acks: -1, now: clock.wall(),
-                    on: AppendTerms(transaction: .marker(marker.appended)))
-                return partition.whenAcknowledged(result, done)
+                    batch, acks: -1, now: now,
+                    on: AppendTerms(transaction: .marker(marker)))
+                return partition.whenAcknowledged(marker, result, done)
             }
-            guard let driver = groups.driver(ofPartition: PartitionIndex(index)) else {
-                throw Refusal(.notCoordinator, "the groups of \(partition.id) are not here yet")
+            guard let driver = groups.driver(ofPartition: id.partition) else {
+                throw Refusal(.notCoordinator, "the groups of \(id) are not here yet")
             }
-            driver.appendMarker(batch, marker.appended, done)
+            driver.appendMarker(batch, marker, done)
         } catch {
             done(error)
         }
@@ -62,29 +70,20 @@ struct MarkerWriter: Sendable {
 }
 
 extension WriteTxnMarkersRequest.WritableTxnMarker {
-    fileprivate var partitionCount: Int { topics.reduce(0) { $0 + $1.partitionIndexes.count } }
+    fileprivate var partitions: [TopicPartition] {
+        topics.flatMap { topic in
+            topic.partitionIndexes.map {
+                TopicPartition(topic: topic.name, partition: PartitionIndex($0))
+            }
+        }
+    }
 
     fileprivate var appended: AppendedMarker {
         AppendedMarker(
             writer: TransactionalWriter(
                 id: ProducerID(producerId), epoch: ProducerEpoch(producerEpoch)),
-            isCommit: transactionResult, raisesEpoch: transactionVersion >= 2)
-    }
-
-    fileprivate func batch(at now: Timestamp) throws(Refusal) -> Bytes {
-        var builder = RecordBatchBuilder(
-            producer: .init(
-                id: ProducerID(producerId), epoch: ProducerEpoch(producerEpoch), baseSequence: -1),
-            isTransactional: true, isControl: true)
-        builder.append(
-            .endTransaction(
-                transactionResult ? .commit : .abort, coordinatorEpoch: coordinatorEpoch),
-            timestamp: now)
-        do throws(CompressionError) {
-            return try builder.build()
-        } catch {
-            throw Refusal(.unknownServerError, "\(error)")
-        }
+            isCommit: transactionResult, raisesEpoch: transactionVersion >= 2,
+            coordinatorEpoch: coordinatorEpoch)
     }
 }
 

@@ -37,9 +37,13 @@ struct TransactionVerifier: Sendable {
 
     /// Calls `answer` once, from any thread, with a code for each partition in their order.
     func verify(_ question: Question, _ answer: @escaping Answer) {
-        let coordinator = transactions.coordinator(
-            of: question.transactionalID, in: view.now.image)
-        ask(question, retries: question.adds && coordinator != own ? Self.retries : 0, answer)
+        if coordinator(of: question) == own { return askHere(question, answer) }
+        ask(question, retries: question.adds ? Self.retries : 0, answer)
+    }
+
+    private func coordinator(of question: Question) -> BrokerID? {
+        let cluster = view.now
+        return transactions.coordinator(of: question.transactionalID, in: cluster.image)
     }
 
     private func ask(_ question: Question, retries: Int, _ answer: @escaping Answer) {
@@ -56,8 +60,7 @@ struct TransactionVerifier: Sendable {
     }
 
     private func askOnce(_ question: Question, _ answer: @escaping Answer) {
-        let image = view.now.image
-        let coordinator = transactions.coordinator(of: question.transactionalID, in: image)
+        let coordinator = coordinator(of: question)
         if coordinator == own { return askHere(question, answer) }
         guard let coordinator, coordinator != .none else {
             return answer(question.all(.coordinatorNotAvailable))

@@ -46,17 +46,6 @@ extension ClusterSeed {
         startLater(node)
     }
 
-    /// Starts a node when it is down, and looks again until then.
-    func startLater(_ node: SimulatedNode) {
-        let pause = Int64(random.below([30, 1000, 10_000][random.below(3)]))
-        later(pause) { seed in
-            // Then all are started.
-            if seed.isHealed { return }
-            if node.isDown { node.start() }
-            if !node.isUp { seed.startLater(node) }
-        }
-    }
-
     private func repairLater(_ node: SimulatedNode) {
         later(Int64(random.below(15_000))) { seed in
             seed.scene.trace?(.info, "disk and clock of node \(node.id) are well")

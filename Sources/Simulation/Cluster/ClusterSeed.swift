@@ -8,7 +8,7 @@ internal import Synchronization
 /// Phases: the nodes start, and a topic is made; clients work while things go wrong; things go well
 /// again, and everyone has to get on; the clients end, and an audit compares what there is with what was
 /// promised, and the replicas with each other. The first thing that is illegal ends the run.
-package final class ClusterSeed: TroubledSeed {
+package final class ClusterSeed: NodesSeed {
     let scene: ClusterScene
     let topic: ReplicatedTopic
     private let producers: [ClusterProducer]

@@ -4,8 +4,9 @@ enum TransactionFault: PlannedFault {
     case replace
     /// The process of a node dies, and is started again. What it coordinated moves.
     case kill
+    case stop
     case pause
-    /// A node reaches no other, and is reached by none.
+    /// A node reaches no other, and is reached by none. One that is alone loses power.
     case isolate
     /// A connection ends.
     case disconnect
@@ -14,7 +15,7 @@ enum TransactionFault: PlannedFault {
         switch self {
         case .replace: 4
         case .kill, .pause, .disconnect: 2
-        case .isolate: 1
+        case .stop, .isolate: 1
         }
     }
 }

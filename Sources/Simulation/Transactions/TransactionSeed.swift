@@ -5,10 +5,13 @@ internal import ApusWireProtocol
 /// A run of a cluster of three nodes and of clients that write transactions, faults and all, from one
 /// number.
 ///
+/// Every fifth seed has one node instead, which loses power, too. Half of those acknowledge after a flush. The
+/// disks of the others keep everything, which the node cannot know.
+///
 /// Phases: as those of `ClusterSeed`. In the end every transaction that was acknowledged is there, whole and
 /// once; others are there whole or not at all; whatever was worked off has exactly one result; and no
 /// transaction is open.
-package final class TransactionSeed: TroubledSeed {
+package final class TransactionSeed: NodesSeed {
     let scene: ClusterScene
     private let topic: ReplicatedTopic
     private let ledger: TransactionLedger
@@ -20,9 +23,9 @@ package final class TransactionSeed: TroubledSeed {
     private var replaced: [TransactionWorker] = []
     let plan: FaultPlan<TransactionFault>
     var random: SeededRandom
+    private let flushes: Bool
     private(set) var isHealed = false
 
-    private static let nodeCount = 3
     /// Partitions that are worked off.
     private static let sources = 2
     /// Milliseconds within which everyone has to get on when nothing goes wrong any more, and
@@ -35,11 +38,14 @@ package final class TransactionSeed: TroubledSeed {
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         let session = [1000, 3000, 9000][random.below(3)]
+        let isAlone = seed % 5 == 0 && sabotage == .none
+        flushes = isAlone && seed % 2 == 1
         scene = try ClusterScene(
-            of: Self.nodeCount, seed: random.next(),
+            of: isAlone ? 1 : 3, seed: random.next(),
             overrides: [
                 "broker.session.timeout.ms=\(session)",
                 "broker.heartbeat.interval.ms=\(session / 4)", "replica.lag.time.max.ms=5000",
+                "log.acknowledge.after.flush=\(flushes)",
                 "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
                 "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
                 "transaction.partition.verification.enable=\(sabotage != .unverifiedTransactions)",
@@ -98,9 +104,9 @@ package final class TransactionSeed: TroubledSeed {
         for node in scene.nodes { node.start() }
         try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
         let isMade = Flag()
-        scene.onLoop { [asker] in
+        scene.onLoop { [asker, replicas = scene.nodes.count] in
             asker.start()
-            Self.makeTopic(by: asker, isMade)
+            Self.makeTopic(by: asker, replicas: replicas, isMade)
         }
         try scene.within(Self.healing, "the topic is made") { isMade.isSet }
         scene.onLoop { [workers, readers] in
@@ -109,14 +115,14 @@ package final class TransactionSeed: TroubledSeed {
         }
     }
 
-    private static func makeTopic(by asker: ClusterLink, _ isMade: Flag) {
+    private static func makeTopic(by asker: ClusterLink, replicas: Int, _ isMade: Flag) {
         let request = CreateTopicsRequest(
-            asker.topic.name, partitions: asker.topic.histories.count, replicas: nodeCount,
+            asker.topic.name, partitions: asker.topic.histories.count, replicas: replicas,
             configuration: [("min.insync.replicas", "2")])
         asker.askAnyone(request, version: 5) { result in
             let code = try? result.get().topics.first?.errorCode
             if code == 0 || code == ErrorCode.topicAlreadyExists.rawValue { return isMade.set() }
-            asker.later(100...100) { makeTopic(by: asker, isMade) }
+            asker.later(100...100) { makeTopic(by: asker, replicas: replicas, isMade) }
         }
     }
 
@@ -145,7 +151,7 @@ package final class TransactionSeed: TroubledSeed {
         // A leader that has not heard of its successor tells an earlier end.
         try scene.eventually(within: Self.healing) {
             let partitions = scene.nodes.image?.topic(named: topic.name)?.partitions ?? []
-            let isWhole = partitions.allSatisfy { $0.isr.count == Self.nodeCount }
+            let isWhole = partitions.allSatisfy { $0.isr.count == scene.nodes.count }
             return isWhole && scene.nodes.agree ? nil : "all replicas are in sync, and know it"
         }
         for reader in readers { reader.lookForEnd() }
@@ -173,8 +179,15 @@ extension TransactionSeed {
         case .kill:
             node.kill()
             startLater(node)
+        case .stop:
+            node.stop()
+            startLater(node)
         case .pause:
             node.pause(milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
+        case .isolate where scene.nodes.count == 1:
+            node.losePower(
+                flushes ? [.nothing, .random(seed: random.next())][random.below(2)] : .everything)
+            startLater(node)
         case .isolate:
             for other in scene.nodes where other !== node {
                 scene.fabric.close(from: node.host, to: other.host)
@@ -184,12 +197,6 @@ extension TransactionSeed {
                 $0.scene.fabric.openAll()
             }
         case .disconnect: scene.fabric.cutOne(notices: .both)
-        }
-    }
-
-    private func startLater(_ node: SimulatedNode) {
-        later(Int64(random.below([30, 1000, 10_000][random.below(3)]))) { seed in
-            if !seed.isHealed { node.start() }
         }
     }
 

@@ -32,6 +32,24 @@ extension TroubledSeed {
     }
 }
 
+/// A run of nodes that go down and come back.
+protocol NodesSeed: TroubledSeed {
+    /// Nothing goes wrong any more, and all nodes are started.
+    var isHealed: Bool { get }
+}
+
+extension NodesSeed {
+    /// Starts a node when it is down, and looks again until then.
+    func startLater(_ node: SimulatedNode) {
+        let pause = Int64(random.below([30, 1000, 10_000][random.below(3)]))
+        later(pause) { seed in
+            if seed.isHealed { return }
+            if node.isDown { node.start() }
+            if !node.isUp { seed.startLater(node) }
+        }
+    }
+}
+
 /// What is put on the agenda by a run acts while the run exists.
 ///
 /// `@unchecked Sendable`: the agenda runs on the run's own thread.

@@ -122,11 +122,14 @@ extension BrokerFixture {
 }
 
 /// Waits until `condition` holds; fails the test after 20 seconds.
-func eventually(_ condition: () throws -> Bool) throws {
+func eventually(at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool)
+    throws
+{
     let clock = PosixClock()
     let end = clock.monotonic().adding(milliseconds: 20_000)
     while try !condition() {
-        try #require(clock.monotonic() < end, "it did not come about in 20 s")
+        try #require(
+            clock.monotonic() < end, "it did not come about in 20 s", sourceLocation: location)
     }
 }
 
