@@ -88,3 +88,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumergroup }} is far behind on {{ $labels.topic }}. See apus group describe."
+
+      - alert: ApusTransactionHangs
+        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction holds up consumers on {{ $labels.instance }}. See apus transaction list --hanging."

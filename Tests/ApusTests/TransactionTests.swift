@@ -77,6 +77,13 @@ internal import Testing
         #expect(described.lines.last == "t              0")
         #expect(await apus("transaction", "describe", "c", at: address).code == .failed)
 
+        _ = await apus(
+            "group", "reset-offsets", "g", "--topic", "t", "--to-earliest", "--execute", at: address
+        )
+        #expect(
+            await apus("group", "describe", "g", at: address).lines.last
+                == "t-0: an open transaction holds consumers of committed records at 0")
+
         let planned = await apus("transaction", "abort", "a", at: address)
         #expect(planned.output.contains("would be aborted"))
         let aborted = await apus("transaction", "abort", "a", "--execute", at: address)
@@ -86,7 +93,7 @@ internal import Testing
             .objects()
         #expect(hanging.map { $0["from"] as? Int } == [1])
         let ended = await apus("transaction", "abort", "--hanging", "--execute", at: address)
-        #expect(ended.code == .success && ended.errors.isEmpty)
+        #expect(ended.code == .success && ended.errors.isEmpty && ended.lines.last == "1 aborted")
         let left = await apus("transaction", "list", "--hanging", "--json", at: address)
         #expect(left.output.isEmpty && left.code == .success)
     }

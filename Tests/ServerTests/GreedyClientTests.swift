@@ -21,6 +21,23 @@ import Testing
                 == 2)
     }
 
+    @Test("a very long name is not looked up for each of many partitions")
+    func longName() throws {
+        let fixture = try BrokerFixture()
+        func describe(_ name: String) throws -> Int {
+            var request = DescribeProducersRequest()
+            request.topics = [.init()]
+            (request.topics[0].name, request.topics[0].partitionIndexes) = (name, Array(0..<300))
+            return try fixture.connect().call(request, version: 0).topics[0].partitions.count
+        }
+        #expect(try describe(String(repeating: "é", count: 120)) == 300)
+        for letter in ["e\u{301}", "xyz"] {
+            #expect(throws: FixtureError.self) {
+                try describe(String(repeating: letter, count: 10_900))
+            }
+        }
+    }
+
     @Test("sessions of followers push out the oldest when they name too much together")
     func followerSessions() throws {
         let fixture = try BrokerFixture(small)

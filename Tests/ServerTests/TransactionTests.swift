@@ -69,6 +69,52 @@ struct TransactionTests {
         #expect(syncs == (commit && !flushes ? 0 : 1))
     }
 
+    @Test("offsets that wait for their coordinator are not overtaken by the next request")
+    func offsetsInOrder() throws {
+        let disk = HeldDisk(holding: "t-0")
+        let fixture = try BrokerFixture(few, files: disk)
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        try client.createTopic("u", settings: [("message.timestamp.type", "LogAppendTime")])
+        let producer = TransactionalClient(isSecondGeneration: true) { _ in try fixture.connect() }
+        #expect(try producer.begin() == 0 && producer.send(["a"], to: "t") == 0)
+        try client.commit("g", "t", [(0, 0)])
+        disk.hold()
+        defer { disk.release() }
+        #expect(try producer.end(commit: false) == 0)
+        disk.waitUntilReached()
+        // The coordinator lets it wait 100 ms for the end of the last transaction.
+        var commit = TxnOffsetCommitRequest()
+        (commit.transactionalId, commit.groupId) = (producer.id, "g")
+        (commit.producerId, commit.producerEpoch) = (producer.producer.id, producer.producer.epoch)
+        let start = PosixClock().wall().rawValue
+        _ = try client.send(commit, version: 5)
+        let next = try client.send(produceRequest("u", batch(["x"])), version: 9)
+        _ = try client.receiveFrame()
+        let answer = try client.receive(ProduceRequest.self, version: 9, correlation: next)
+        #expect(answer.responses[0].partitionResponses[0].logAppendTimeMs >= start + 50)
+    }
+
+    @Test("metrics show what a transaction holds back, and that it hangs")
+    func hangingMetrics() throws {
+        try fixture.restart(
+            with: few + [
+                "metrics.listener=127.0.0.1:0", "transaction.partition.verification.enable=false",
+                "transaction.max.timeout.ms=10",
+                "transaction.abort.timed.out.transaction.cleanup.interval.ms=10",
+            ])
+        let late = "kafka_server_replicamanager_partitionswithlatetransactionscount"
+        #expect(try fixture.scrape()[late] == 0)
+        let producer = producer(timeout: 10)
+        #expect(try producer.begin() == 0 && producer.produce(["a", "b"], to: "t") == 0)
+        try eventually { try fixture.scrape()[late] == 1 }
+        let scrape = try fixture.scrape()
+        #expect(
+            scrape["kafka_cluster_partition_laststableoffsetlag", ["topic": "t", "partition": "0"]]
+                == 2)
+        #expect(scrape["kafka_server_replicamanager_produceridcount"] == 1)
+    }
+
     @Test("a batch of a later epoch does not keep a transaction from ending")
     func laterEpoch() throws {
         let producer = producer()

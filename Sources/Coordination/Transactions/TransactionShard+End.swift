@@ -61,7 +61,7 @@ extension TransactionShard.Entry {
         _ outcome: TransactionalProducer.Outcome, by writer: TransactionalWriter
     ) throws(Refusal) -> Bool {
         guard writer.id == producer.id else { throw .unknownTransactionalID }
-        guard writer.epoch == producer.epoch else { throw .producerIsFenced }
+        guard producer.isHeld(by: writer) else { throw .producerIsFenced }
         switch producer.phase {
         case .ongoing: return false
         case .ending: throw .transactionIsEnding
@@ -75,7 +75,7 @@ extension TransactionShard.Entry {
         _ outcome: TransactionalProducer.Outcome, by writer: TransactionalWriter
     ) throws(Refusal) -> Bool {
         if case .ending = producer.phase { throw .transactionIsEnding }
-        if writer == producer.writer {
+        if producer.isHeld(by: writer) {
             if case .ongoing = producer.phase { return false }
             if outcome == .commit { throw .noTransaction }
             return false

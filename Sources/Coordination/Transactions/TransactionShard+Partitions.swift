@@ -72,7 +72,7 @@ extension TransactionShard {
         guard let entry = entries[id] else { throw .unknownTransactionalID }
         if case .ending = entry.producer.phase { throw .transactionIsEnding }
         guard writer.id == entry.producer.id else { throw .unknownTransactionalID }
-        guard writer.epoch == entry.producer.epoch else { throw .producerIsFenced }
+        guard entry.producer.isHeld(by: writer) else { throw .producerIsFenced }
         return entry
     }
 }

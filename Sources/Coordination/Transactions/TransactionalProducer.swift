@@ -41,6 +41,11 @@ package struct TransactionalProducer: Equatable, Sendable {
     var writer: TransactionalWriter { TransactionalWriter(id: id, epoch: epoch) }
     var isExhausted: Bool { epoch >= Self.lastClientEpoch }
 
+    /// Whether a client may act as this writer. The epoch of a fence is nobody's.
+    func isHeld(by client: TransactionalWriter) -> Bool {
+        client == writer && epoch <= Self.lastClientEpoch
+    }
+
     /// Kafka's number and name of the state.
     package var status: (number: Int8, name: String) {
         switch phase {

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import Synchronization
 
 /// What a log says of one producer.
 package struct KnownProducer: Sendable, Equatable {
@@ -12,6 +13,14 @@ package struct KnownProducer: Sendable, Equatable {
     }
 }
 
+/// What metrics show of a log's producers.
+package struct ProducerSummary: Sendable {
+    package let count: Int
+    package let lastStableOffset: Offset
+    /// When the oldest open transaction got its last record; nil without one.
+    package let silentSince: Timestamp?
+}
+
 extension ProducerID {
     /// Who writes the transactions of an embedded store (`StoreTransactions`). Clusters give ids from 0
     /// on, and never get so far.
@@ -19,6 +28,11 @@ extension ProducerID {
 }
 
 extension Log {
+    /// nil where nobody has used the log since a clean stop: it is not opened for this.
+    package var producerSummary: ProducerSummary? {
+        state.withLock { $0.contents?.producerSummary }
+    }
+
     /// Where the producer's open transaction begins; nil without one.
     func transactionStart(of id: ProducerID) throws(LogError) -> Offset? {
         try withContents { (contents, _) throws(LogError) in

@@ -12,6 +12,13 @@ extension LogContents {
         return min(mark, max(unstable, startOffset))
     }
 
+    var producerSummary: ProducerSummary {
+        let oldest = producers.transactions.oldestProducer ?? .none
+        return ProducerSummary(
+            count: producers.entries.count, lastStableOffset: lastStableOffset,
+            silentSince: producers.entries[oldest]?.lastHeard)
+    }
+
     /// The aborted transactions that reach into the offsets from `first` to below `end`, in the
     /// order of their markers. See `Log.abortedTransactions`.
     mutating func abortedTransactions(

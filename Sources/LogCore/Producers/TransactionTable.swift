@@ -26,6 +26,8 @@ struct TransactionTable: Sendable {
 
     var openCount: Int { open.count }
 
+    var oldestProducer: ProducerID? { open.first?.producer }
+
     /// The first offset of the oldest open transaction.
     var firstOpenOffset: Offset? { open.first?.firstOffset }
 

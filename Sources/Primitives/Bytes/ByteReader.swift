@@ -10,6 +10,10 @@ public struct ByteReader: Sendable {
     public var elementsLeft = Int.max
     /// Long text counts as elements, too, and must be `isStreamSafe`.
     @usableFromInline var isOfPeer = false
+    /// A name is looked up for each element of the list after it. So after long text, which ended at
+    /// `textEnd`, each counts as `textWeight` more.
+    @usableFromInline var textWeight: UInt16 = 0
+    @usableFromInline var textEnd: UInt32 = 0
 
     @inlinable public init(_ bytes: Bytes) {
         self.bytes = bytes
@@ -164,7 +168,10 @@ public struct ByteReader: Sendable {
         // Shorter text has no room for a long run of marks.
         guard count > 60, isOfPeer else { return text }
         let isASCII = text.utf8.allSatisfy { $0 < 0x80 }
-        elementsLeft -= count / (isASCII ? 512 : 16)
+        let weight = count / (isASCII ? 512 : 16)
+        elementsLeft -= weight
+        // Squared: real names weigh little, and the longest leave room for a few elements only.
+        (textWeight, textEnd) = (UInt16(clamping: weight * weight), UInt32(clamping: cursor))
         if elementsLeft < 0 { throw DecodeError(.tooManyElements, at: start) }
         guard isASCII || text.isStreamSafe else {
             throw DecodeError(.invalid("text has more than 30 combining marks in a row"), at: start)
@@ -208,8 +215,9 @@ public struct ByteReader: Sendable {
         guard count <= remaining else {
             throw DecodeError(.countTooLarge(count, available: remaining), at: start)
         }
-        guard count <= elementsLeft else { throw DecodeError(.tooManyElements, at: start) }
-        elementsLeft -= count
+        let weight = start == Int(textEnd) && count > 1 ? count * (1 + Int(textWeight)) : count
+        guard weight <= elementsLeft else { throw DecodeError(.tooManyElements, at: start) }
+        elementsLeft -= weight
         return count
     }
 

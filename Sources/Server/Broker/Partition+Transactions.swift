@@ -135,7 +135,8 @@ extension Partition {
         switch terms.transaction {
         case .plain: break
         case .within(let write): try check(write, state.verifications)
-        case .marker(let marker) where marker.raisesEpoch:
+        // The last epoch cannot be raised (KAFKA-20090).
+        case .marker(let marker) where marker.raisesEpoch && marker.writer.epoch.rawValue < .max:
             if try knownProducer(marker.writer.id) != marker.writer.inTransaction { return }
             throw Refusal(
                 .invalidProducerEpoch,

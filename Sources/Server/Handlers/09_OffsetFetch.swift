@@ -19,6 +19,7 @@ struct OffsetFetchHandler: RequestHandler {
     let view: CurrentView
 
     func handle(_ request: OffsetFetchRequest, _ call: Call<OffsetFetchResponse>) {
+        let call = call.holdingConnection()
         let asked = request.askedGroups(version: call.version)
         let isByID = call.version >= 10
         let named = isByID ? asked.map(name) : asked.map { (group: $0, unknown: []) }

@@ -9,6 +9,7 @@ struct DescribeGroupsHandler: RequestHandler {
     let groups: GroupCoordinator
 
     func handle(_ request: DescribeGroupsRequest, _ call: Call<DescribeGroupsResponse>) {
+        let call = call.holdingConnection()
         typealias Described = DescribeGroupsResponse.DescribedGroup
         let withOperations = request.includeAuthorizedOperations
         let asked = request.groups.distinct

@@ -10,6 +10,7 @@ struct ListGroupsHandler: RequestHandler {
     let groups: GroupCoordinator
 
     func handle(_ request: ListGroupsRequest, _ call: Call<ListGroupsResponse>) {
+        let call = call.holdingConnection()
         let request = request.reduced
         groups.submitToAll(for: call) {
             $0.listGroups(request, $1)

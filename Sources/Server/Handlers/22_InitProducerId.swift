@@ -13,11 +13,14 @@ struct InitProducerIdHandler: RequestHandler {
     let transactions: TransactionCoordinator
 
     func handle(_ request: InitProducerIdRequest, _ call: Call<InitProducerIdResponse>) {
-        if let id = request.transactionalId {
-            if !id.isEmpty { return initialize(id, request, call) }
-            let refusal = Refusal(.invalidRequest, "the transactional id is empty")
+        guard request.transactionalId != "",
+            (request.producerId == -1) == (request.producerEpoch == -1)
+        else {
+            let refusal = Refusal(
+                .invalidRequest, "the transactional id is empty, or half a producer is named")
             return call.answer(InitProducerIdResponse(.failure(refusal), call.version))
         }
+        if let id = request.transactionalId { return initialize(id, request, call) }
         producerIDs.next { result in
             call.answer(
                 InitProducerIdResponse(

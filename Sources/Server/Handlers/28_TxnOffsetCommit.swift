@@ -16,6 +16,7 @@ struct TxnOffsetCommitHandler: RequestHandler {
     let verifier: TransactionVerifier
 
     func handle(_ request: TxnOffsetCommitRequest, _ call: Call<TxnOffsetCommitResponse>) {
+        let call = call.holdingConnection()
         let cluster = view.now
         let writer = TransactionalWriter(
             id: ProducerID(request.producerId), epoch: ProducerEpoch(request.producerEpoch))

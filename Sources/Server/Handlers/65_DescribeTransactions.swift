@@ -11,6 +11,7 @@ struct DescribeTransactionsHandler: RequestHandler {
     func handle(
         _ request: DescribeTransactionsRequest, _ call: Call<DescribeTransactionsResponse>
     ) {
+        let call = call.holdingConnection()
         typealias State = DescribeTransactionsResponse.TransactionState
         let ids = request.transactionalIds.distinct
         let gathered = Gathered<State>(ids.count) { states in

@@ -15,6 +15,7 @@ struct ListTransactionsHandler: RequestHandler {
     let background: any BackgroundWork
 
     func handle(_ request: ListTransactionsRequest, _ call: Call<ListTransactionsResponse>) {
+        let call = call.holdingConnection()
         var response = ListTransactionsResponse()
         var pattern: TopicPattern?
         do throws(TopicPatternError) {
@@ -25,7 +26,8 @@ struct ListTransactionsHandler: RequestHandler {
             response.errorCode = ErrorCode.invalidRegularExpression.rawValue
             return call.answer(response)
         }
-        let known = Set(TransactionalProducer.statusNames)
+        // Kafka has two more for a moment, in memory.
+        let known = Set(TransactionalProducer.statusNames + ["Dead", "PrepareEpochFence"])
         response.unknownStateFilters = request.stateFilters.distinct.filter { !known.contains($0) }
         if !request.stateFilters.isEmpty, known.isDisjoint(with: request.stateFilters) {
             return call.answer(response)

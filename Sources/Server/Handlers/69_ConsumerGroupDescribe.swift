@@ -11,6 +11,7 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
     func handle(
         _ request: ConsumerGroupDescribeRequest, _ call: Call<ConsumerGroupDescribeResponse>
     ) {
+        let call = call.holdingConnection()
         typealias Described = ConsumerGroupDescribeResponse.DescribedGroup
         let withOperations = request.includeAuthorizedOperations
         let asked = request.groupIds.distinct

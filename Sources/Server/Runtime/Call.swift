@@ -80,10 +80,24 @@ package struct Call<Response: ResponseMessage>: Sendable {
     let rules: AnswerRules
     /// nil where the cluster has no quotas.
     var usage: Throttles.Usage?
-    /// Adds what was not allowed.
+    /// Runs just before the answer leaves, and adds what was not allowed.
     var completion: (@Sendable (inout Response) -> Void)?
 
     var version: Int16 { head.version }
+
+    /// The same call, but the connection's next request waits for its answer. For requests that must not be
+    /// overtaken, and for long answers that other loops make: those count only when they are queued.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func holdingConnection() -> Call {
+        let (connection, completion) = (connection, completion)
+        connection.loop.enter { connection.mute() }
+        var call = self
+        call.completion = {
+            completion?(&$0)
+            connection.loop.enter { connection.unmute() }
+        }
+        return call
+    }
 
     /// Sends the response in the place that belongs to this request. One that is longer than an
     /// answer may be closes the connection.

@@ -159,8 +159,8 @@ final class MarkerDelivery: @unchecked Sendable {
         busy.remove(leader)
         let codes = response?.codes ?? [:]
         for parcel in parcels {
-            let own = codes[parcel.order.producer.id]
-            conclude(parcel, parcel.partitions.map { own?[$0] ?? .notLeaderOrFollower })
+            let answers = codes[parcel.order.producer.id]
+            conclude(parcel, parcel.partitions.map { answers?[$0] ?? .notLeaderOrFollower })
         }
         sendWaiting(to: leader)
     }

@@ -34,8 +34,8 @@ struct MarkerWriter: Sendable {
         // Aborted records without their marker could pass for those of a later transaction.
         marker.mayBeLost =
             marker.isCommit && cluster.settings.recoversTransactions(in: cluster.image)
-        guard let batch = try? marker.batch(at: now) else {
-            return done(partitions.map { _ in .unknownServerError })
+        guard marker.writer.id > .none, let batch = try? marker.batch(at: now) else {
+            return done(partitions.map { _ in .invalidRequest })
         }
         let gathered = Gathered(partitions.count, then: done)
         for (place, id) in partitions.enumerated() {

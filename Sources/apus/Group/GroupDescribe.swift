@@ -50,13 +50,18 @@ struct GroupDescribe: ClusterCommand {
         let partitions = Set(found.flatMap { GroupProgress.partitions($0.group, $0.committed) })
         let answers = try await session.admin.offsets(of: partitions.sorted(), at: .latest)
         let ends = session.offsets(answers.ofExisting, &code)
+        // Asked later, so it is lower only where a transaction is open.
+        let stable = session.offsets(
+            try await session.admin.offsets(of: ends.keys.sorted(), at: .latestStable).ofExisting,
+            &code)
         for (number, (group, committed)) in found.enumerated() {
             let progress = GroupProgress(group, committed: committed, ends: ends)
             if session.usesJSON {
-                writeJSON(progress, session.output)
+                writeJSON(progress, stable, session.output)
             } else {
                 if number > 0 { session.output.write("\n") }
                 write(progress, session.output)
+                writeHeld(progress, stable, session.output)
             }
         }
         return code
@@ -88,6 +93,20 @@ struct GroupDescribe: ClusterCommand {
         table.write(to: output)
     }
 
+    /// Says what part of the lag a consumer of committed records cannot work off.
+    private func writeHeld(
+        _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ output: Output
+    ) {
+        for entry in progress.entries {
+            guard let end = entry.end, let held = stable[entry.partition], held < end else {
+                continue
+            }
+            let line =
+                "\(entry.partition): an open transaction holds consumers of committed records at \(held)"
+            output.write(line.printable + "\n")
+        }
+    }
+
     private func cells(_ member: GroupMember?) -> [String] {
         guard let member else { return ["-", "-", "-"] }
         return [member.instanceID ?? member.id, member.clientID, member.host]
@@ -95,7 +114,9 @@ struct GroupDescribe: ClusterCommand {
 
     // MARK: JSON
 
-    private func writeJSON(_ progress: GroupProgress, _ output: Output) {
+    private func writeJSON(
+        _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ output: Output
+    ) {
         let group = progress.group
         var object = JSONObject(output)
         object.add("group", group.id)
@@ -120,6 +141,7 @@ struct GroupDescribe: ClusterCommand {
             entry.add("partition", Int64(part.partition.partition.rawValue))
             entry.add("committed", part.committed?.rawValue)
             entry.add("end", part.end?.rawValue)
+            entry.add("stable", stable[part.partition]?.rawValue)
             entry.add("lag", part.lag)
             entry.add("member", part.member?.id)
             entry.end(line: false)

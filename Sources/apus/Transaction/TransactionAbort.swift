@@ -6,7 +6,7 @@ struct TransactionAbort: ClusterCommand {
     static let help = """
         usage: apus transaction abort ID...|--hanging [--execute]
 
-        Aborts open transactions, and fences the producers with these ids.
+        Aborts open transactions, and fences their producers.
 
           --hanging               all that no coordinator knows
           --execute               does it; without it nothing is changed
@@ -39,11 +39,16 @@ struct TransactionAbort: ClusterCommand {
             let hanging = try await session.hangingTransactions(&code)
             HangingTable(hanging).write(session)
             if executes {
+                var count = 0
                 for one in hanging {
-                    do { try await session.admin.abort(one) } catch {
+                    do {
+                        try await session.admin.abort(one)
+                        count += 1
+                    } catch {
                         code = code.combined(with: session.say(error))
                     }
                 }
+                if !session.usesJSON { session.output.write("\(count) aborted\n") }
             }
         }
         if !executes, !session.usesJSON {

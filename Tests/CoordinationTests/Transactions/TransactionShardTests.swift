@@ -86,6 +86,9 @@ struct TransactionShardTests {
         #expect(try world.begin().code == .concurrentTransactions)
         #expect(world.orders.first?.producer.epoch == ProducerEpoch(.max))
         world.writeMarkers()
+        let fence = writer(producer.id, .max)
+        #expect(try world.add([0], by: fence) == .producerFenced)
+        #expect(try world.end(.abort, by: fence, version: 5).code == .producerFenced)
         let next = try world.producer()
         #expect(next.id != producer.id && next.epoch == ProducerEpoch(0))
     }

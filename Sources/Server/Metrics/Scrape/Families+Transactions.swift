@@ -1,8 +1,39 @@
 internal import ApusCoordination
+internal import ApusPrimitives
+internal import LogCore
 internal import Synchronization
 
-/// Transactions that this broker coordinates.
 extension ScrapeSource {
+    /// Producers and their transactions in this broker's partitions.
+    func producerFamilies(_ survey: PartitionSurvey, _ settings: TransactionSettings)
+        -> [MetricFamily]
+    {
+        let led = survey.rows.filter { $0.image.leader == node }
+        // By then its coordinator should have aborted it.
+        let limit =
+            storage.world.clock.wall().rawValue - Int64(settings.maximumTimeout) - 2
+            * settings.timeoutInterval
+        return [
+            MetricFamily(
+                "kafka_cluster_partition_laststableoffsetlag",
+                "Offsets that open transactions keep from consumers of committed records.",
+                partitions: led
+            ) { row in
+                let stable = row.producers?.lastStableOffset ?? row.highWatermark
+                return .count(max(Int(row.highWatermark.distance(from: stable)), 0))
+            },
+            MetricFamily(
+                "kafka_server_replicamanager_partitionswithlatetransactionscount", .gauge,
+                "Partitions with a transaction that is open for longer than any may be.",
+                .count(led.count { ($0.producers?.silentSince?.rawValue ?? .max) < limit })),
+            MetricFamily(
+                "kafka_server_replicamanager_produceridcount", .gauge,
+                "Producers that the replicas of this broker remember.",
+                .count(survey.rows.compactMap(\.producers?.count).reduce(0, +))),
+        ]
+    }
+
+    /// Transactions that this broker coordinates.
     func transactionFamilies(_ overviews: [TransactionOverview]) -> [MetricFamily] {
         var counts: [String: Int] = [:]
         for overview in overviews { counts.merge(overview.counts) { $0 + $1 } }

@@ -12,6 +12,7 @@ struct PartitionSurvey: Sendable {
         let extent: LogExtent
         let highWatermark: Offset
         let spareInSync: Int
+        let producers: ProducerSummary?
 
         var index: Int32 { image.index.rawValue }
     }
@@ -90,7 +91,8 @@ struct PartitionSurvey: Sendable {
             rows.append(
                 Row(
                     topic: topic, image: image, extent: status.extent,
-                    highWatermark: status.highWatermark, spareInSync: status.spareInSync))
+                    highWatermark: status.highWatermark, spareInSync: status.spareInSync,
+                    producers: partition.log.producerSummary))
             marks[topic, default: [:]][image.index.rawValue] = status.highWatermark
             return true
         } catch .closed {

@@ -59,7 +59,9 @@ final class ScrapeSource: MetricsSource {
             stateFamilies(partitions), brokerFamilies(view.image), quorumFamilies(quorum),
             requestFamilies(), connectionFamilies(), trafficFamilies(partitions),
             logFamilies(partitions), topicFamilies(partitions, view.image), groupFamilies(groups),
-            transactionFamilies(transactions), processFamilies(ProcessUsage(world.files)),
+            transactionFamilies(transactions),
+            producerFamilies(partitions, view.settings.transactions),
+            processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }
     }
