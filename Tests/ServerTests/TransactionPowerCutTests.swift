@@ -35,6 +35,7 @@ struct TransactionPowerCutTests {
     ]
 
     private static let settings = ["transaction.state.log.num.partitions=1"]
+    private static let segment = "00000000000000000000.log"
     private let fixture: BrokerFixture
 
     init() throws {
@@ -68,6 +69,20 @@ struct TransactionPowerCutTests {
         try expect(["a", "b", "c"])
     }
 
+    @Test(
+        "a process that is killed within a write fences nobody, a damaged batch does",
+        arguments: [10, 70, nil])
+    func killed(written: Int?) throws {
+        let bytes = try batch(["long enough to be cut after its header"])
+        let producer = try suffer(generation: 2) { copy in
+            let file = try PosixFileSystem().open("\(copy)/t-0/\(Self.segment)", .readWrite)
+            try file.write(bytes.slice(0..<(written ?? bytes.count)), at: try file.size())
+            if written == nil { try file.write(Bytes("damage"), at: try file.size() - 6) }
+        }
+        #expect((try producer.end(commit: true) == 0) == (written != nil))
+        try expect(written == nil ? ["a", "b"] : ["a", "b", "c"])
+    }
+
     private func expect(_ values: [String]) throws {
         let client = try fixture.connect()
         // It is read only when no transaction before it is open.
@@ -77,6 +92,17 @@ struct TransactionPowerCutTests {
     }
 
     private func suffer(_ cut: Cut, generation: Int) throws -> TransactionalClient {
+        try suffer(generation: generation) { copy in
+            try keep(cut.coordinator, of: "\(copy)/__transaction_state-0")
+            try keep(cut.partition, of: "\(copy)/t-0")
+            try PosixFileSystem().remove("\(copy)/apus-lives")
+        }
+    }
+
+    /// - Parameter change: gets the directory as a crash leaves it.
+    private func suffer(generation: Int, _ change: (String) throws -> Void) throws
+        -> TransactionalClient
+    {
         let producer = TransactionalClient(isSecondGeneration: generation == 2) { [fixture] _ in
             try fixture.connect()
         }
@@ -87,9 +113,7 @@ struct TransactionPowerCutTests {
         #expect(try producer.send(["c"], to: "t") == 0)
         let copy = "\(fixture.directory)/copy"
         try copyTree("\(fixture.directory)/data", to: copy)
-        try keep(cut.coordinator, of: "\(copy)/__transaction_state-0")
-        try keep(cut.partition, of: "\(copy)/t-0")
-        try PosixFileSystem().remove("\(copy)/apus-lives")
+        try change(copy)
         try fixture.restart(after: {
             removeTree($0)
             try PosixFileSystem().rename(copy, to: $0)
@@ -98,7 +122,7 @@ struct TransactionPowerCutTests {
     }
 
     private func keep(_ count: Int, of log: String) throws {
-        let (files, path) = (PosixFileSystem(), "\(log)/00000000000000000000.log")
+        let (files, path) = (PosixFileSystem(), "\(log)/\(Self.segment)")
         var batches = RecordBatches(try files.readAll(path, limit: 1 << 20))
         for _ in 0..<count { _ = try batches.next() }
         try files.open(path, .readWrite).truncate(to: batches.position)

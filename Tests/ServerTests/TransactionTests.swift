@@ -126,6 +126,42 @@ struct TransactionTests {
         try eventually { try producer.add("t", [1]) == 0 }
     }
 
+    @Test("a topic that takes no batch of any size takes the end of a transaction")
+    func frozenTopic() throws {
+        let producer = producer()
+        #expect(try producer.begin() == 0 && producer.send(["a"], to: "t") == 0)
+        #expect(try client.alter((2, "t"), [("max.message.bytes", "0")]).code == .noError)
+        let tooLarge = ErrorCode.messageTooLarge.rawValue
+        try eventually { try client.produce("t", batch(["x"]), partition: 1).errorCode == tooLarge }
+        #expect(try producer.end(commit: true) == 0)
+        try eventually { try client.committedValues("t").values == ["a"] }
+    }
+
+    @Test("of the batches in one request, those whose partitions were added are taken")
+    func partlyAdded() throws {
+        let producer = producer()
+        #expect(try producer.begin() == 0 && producer.add("t", [2, 0, 2]) == 0)
+        var builder = RecordBatchBuilder(
+            producer: .init(
+                id: ProducerID(producer.producer.id), epoch: ProducerEpoch(0), baseSequence: 0),
+            isTransactional: true)
+        builder.append(timestamp: PosixClock().wall(), key: nil, value: Bytes("x"))
+        let records = try builder.build()
+        var request = produceRequest("t", records, partition: 2)
+        request.transactionalId = producer.id
+        var rest = produceRequest("t", records, partition: 7).topicData[0]
+        for index: Int32 in [1, 0] {
+            rest.partitionData +=
+                produceRequest("t", records, partition: index).topicData[0].partitionData
+        }
+        request.topicData.append(rest)
+        let answers = try client.call(request, version: 9).responses.flatMap(\.partitionResponses)
+        #expect(
+            answers.map { ErrorCode(rawValue: $0.errorCode) } == [
+                .noError, .unknownTopicOrPartition, .invalidTxnState, .noError,
+            ])
+    }
+
     @Test("a second producer with the same id ends the first one's transaction, and fences it")
     func zombie() throws {
         let (first, second) = (producer(), producer())

@@ -13,6 +13,9 @@ package final class LogDirectory: Sendable {
     package let report: RecoveryReport
     /// Whose records are all there.
     package let lives: UnbrokenLives
+    /// The same, if batches that were cut for being partial were never acknowledged. That holds unless the disk
+    /// has damaged a length.
+    package let likelyLives: UnbrokenLives
     let context: DirectoryContext
     let checkpoints: DirectoryCheckpoints
     let state: Mutex<State>
@@ -33,10 +36,11 @@ package final class LogDirectory: Sendable {
         context: DirectoryContext, checkpoints: DirectoryCheckpoints,
         logs: [TopicPartition: Log], lock: any FileLock, report: RecoveryReport
     ) {
-        // What recovery has cut may have been acknowledged.
-        lives =
-            report.findings.isEmpty
+        likelyLives =
+            report.findings.allSatisfy(\.isPartialWrite)
             ? .read(in: context.path, after: report.brokerEpoch, context.world.files) : .none
+        // What recovery has cut may have been acknowledged.
+        lives = report.findings.isEmpty ? likelyLives : .none
         path = context.path
         self.context = context
         self.checkpoints = checkpoints

@@ -5,8 +5,9 @@ package struct RecoveryReport: Sendable {
     /// A log that lost something, or could not be trusted.
     package struct Finding: Sendable, CustomStringConvertible {
         package enum Kind: Sendable {
-            /// The end of a file that a crash had left unfinished was cut.
-            case cut(file: String, position: Int, bytes: Int, reason: String)
+            /// The end of a file that a crash had left unfinished was cut. `isPartial`: the file ended
+            /// within the batch, as it does when a process dies in the middle of a write.
+            case cut(file: String, position: Int, bytes: Int, reason: String, isPartial: Bool)
             /// A segment after a cut, whose records would no longer follow on.
             case removedSegment(file: String, bytes: Int)
             /// The log ends below the offset up to which it had been flushed: the disk lost
@@ -25,9 +26,14 @@ package struct RecoveryReport: Sendable {
         package let partition: TopicPartition
         package let kind: Kind
 
+        /// Whether the death of a process can explain it.
+        var isPartialWrite: Bool {
+            if case .cut(_, _, _, _, let isPartial) = kind { isPartial } else { false }
+        }
+
         package var description: String {
             switch kind {
-            case .cut(let file, let position, let bytes, let reason):
+            case .cut(let file, let position, let bytes, let reason, _):
                 "log \(partition): \(file) cut at \(position), \(bytes) bytes lost: \(reason)"
             case .removedSegment(let file, let bytes):
                 "log \(partition): \(file) of \(bytes) bytes removed, as it follows a cut"

@@ -9,6 +9,8 @@ private struct AppendSummary {
     var lastOffset: Offset
     /// The batch, where the append has just one, as nearly all have: it need not be read again.
     var single: RecordBatch?
+    /// What `single` says, if it is a marker.
+    var marker: TransactionMarker?
 }
 
 extension LogContents {
@@ -111,8 +113,15 @@ extension LogContents {
             let batch = try Self.batch(in: bytes, at: position)
             let header = batch.header
             let size = header.sizeInBytes
-            if size == bytes.count { summary.single = batch }
-            guard size <= configuration.maxMessageBytes else {
+            var marker: TransactionMarker?
+            if header.attributes.isControl, header.hasProducerID {
+                do { marker = try TransactionMarker(in: batch) } catch {
+                    throw .invalidBatch(error)
+                }
+            }
+            if size == bytes.count { (summary.single, summary.marker) = (batch, marker) }
+            // No setting may keep a transaction from ending.
+            guard size <= configuration.maxMessageBytes || marker != nil else {
                 throw .recordBatchTooLarge(size: size, limit: configuration.maxMessageBytes)
             }
             let (last, overflow) = summary.lastOffset.rawValue.addingReportingOverflow(
@@ -120,7 +129,7 @@ extension LogContents {
             guard !overflow, last < .max else { throw .offsetsExhausted(endOffset) }
             if header.hasProducerID {
                 let duplicate = try check(
-                    batch, now: summary.now, staging: size < bytes.count, &staged)
+                    header, marker, now: summary.now, staging: size < bytes.count, &staged)
                 if let duplicate { return duplicate }
             }
             summary.add(header)
@@ -134,15 +143,10 @@ extension LogContents {
     /// appended; returns the batch that it repeats. Where more batches follow (`staging`), what it
     /// changes is kept in `staged`.
     private func check(
-        _ batch: RecordBatch, now: Timestamp, staging: Bool,
+        _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp, staging: Bool,
         _ staged: inout [ProducerID: ProducerEntry]
     ) throws(LogError) -> ProducerEntry.Batch? {
-        let header = batch.header
         let id = header.producerID
-        var marker: TransactionMarker?
-        if header.attributes.isControl {
-            do { marker = try TransactionMarker(in: batch) } catch { throw .invalidBatch(error) }
-        }
         let known = staged[id] ?? producers.entries[id]
         if let known {
             switch marker.map({ known.judge($0, header) }) ?? known.judge(header) {
@@ -216,19 +220,22 @@ extension LogContents {
         unflushedRecords += summary.recordCount
         if unflushedSince == nil { unflushedSince = context.world.clock.monotonic() }
         if let single = summary.single {
-            return try note(single, at: start, now: summary.now, configuration)
+            return try note(single, summary.marker, at: start, now: summary.now, configuration)
         }
         var position = 0
         while position < bytes.count {
             let batch = try Self.batch(in: bytes, at: position)
-            try note(batch, at: start + position, now: summary.now, configuration)
+            try note(batch, nil, at: start + position, now: summary.now, configuration)
             position += batch.header.sizeInBytes
         }
     }
 
     /// Takes note of a batch that is in the active segment: indexes, epochs, producers.
+    ///
+    /// - Parameter marker: what the batch says, where that has been read already.
     private mutating func note(
-        _ batch: RecordBatch, at position: Int, now: Timestamp, _ configuration: LogConfiguration
+        _ batch: RecordBatch, _ marker: TransactionMarker?, at position: Int, now: Timestamp,
+        _ configuration: LogConfiguration
     ) throws(LogError) {
         let header = batch.header
         // The batch is in the log whatever becomes of its index entry, and the caller must not hear
@@ -241,7 +248,8 @@ extension LogContents {
         guard header.hasProducerID else { return }
         guard header.attributes.isControl else { return producers.note(header, now: now) }
         let aborted = producers.noteEnd(
-            header, try? TransactionMarker(in: batch), highWatermark: highWatermark, now: now)
+            header, marker ?? (try? TransactionMarker(in: batch)), highWatermark: highWatermark,
+            now: now)
         if let aborted { try note(aborted) }
     }
 

@@ -131,11 +131,13 @@ extension LogLoader {
         }
         try refuseOldFormat(contents.segments[index], at: scan.end)
         let lost = contents.segments[index].size - scan.end
+        let isPartial = try contents.segments[index].ends(withinBatchAt: scan.end, context)
         try context.committing { () throws(FileError) in
             try contents.segments[index].cut(to: scan.end, files)
             try contents.segments[index].writeIndexes(files)
         }
-        report(.cut(file: path, position: scan.end, bytes: lost, reason: reason))
+        report(
+            .cut(file: path, position: scan.end, bytes: lost, reason: reason, isPartial: isPartial))
         try removeSegments(from: index + 1, &contents)
     }
 

@@ -106,6 +106,18 @@ extension Segment {
         }
     }
 
+    /// Whether the file ends before the batch at `position` does.
+    mutating func ends(
+        withinBatchAt position: Int, _ context: DirectoryContext
+    ) throws(LogError) -> Bool {
+        let left = size - position
+        if left < RecordBatchHeader.size { return true }
+        let head = try context.reading { () throws(FileError) in
+            try opened(context.files).read(count: RecordBatchHeader.size, at: position)
+        }
+        return (try? RecordBatchHeader(reading: head, at: 0)).map { $0.sizeInBytes > left } ?? false
+    }
+
     /// What lies where the scanner stands; a batch only where it is whole by itself.
     private func check(
         _ scanner: inout BatchScanner, _ file: any File, _ buffer: ByteStorage,

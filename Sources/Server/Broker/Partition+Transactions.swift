@@ -43,7 +43,8 @@ struct AppendedMarker: Sendable {
 /// not been heard of.
 ///
 /// A token is made when the first records come, and taken away by them when they are appended, and by
-/// every marker. So an answer that comes after the transaction has ended opens no other one.
+/// every marker. So an answer that comes after the transaction has ended opens no other one. A new leader epoch
+/// outdates all tokens, since another leader may have written the marker: their clients try again.
 struct Verifications: Sendable {
     private struct Token {
         let number: UInt64
@@ -56,14 +57,17 @@ struct Verifications: Sendable {
 
     private var tokens: [ProducerID: Token] = [:]
     private var last: UInt64 = 0
+    private var lastOutdated: UInt64 = 0
 
     /// That of a request before, if it waits still. nil where that one has earlier records: these must
     /// not overtake them.
     mutating func token(for writer: TransactionalWriter, sequence: Int32) -> UInt64? {
         if let known = tokens[writer.id], known.epoch == writer.epoch {
             if sequence > known.sequence { return nil }
-            tokens[writer.id]?.sequence = sequence
-            return known.number
+            if !isOutdated(known.number) {
+                tokens[writer.id]?.sequence = sequence
+                return known.number
+            }
         }
         if tokens.count >= Self.limit {
             let middle = tokens.values.map(\.number).sorted()[tokens.count / 2]
@@ -77,6 +81,11 @@ struct Verifications: Sendable {
     func has(_ number: UInt64, for writer: TransactionalWriter) -> Bool {
         tokens[writer.id]?.number == number
     }
+
+    /// They go on keeping records in their order.
+    mutating func outdateAll() { lastOutdated = last }
+
+    func isOutdated(_ number: UInt64) -> Bool { number <= lastOutdated }
 
     /// Takes note of what is in the log now.
     mutating func note(_ transaction: AppendTerms.Transaction) {
@@ -152,6 +161,9 @@ extension Partition {
         let known = try knownProducer(write.writer.id)
         // The log has the better word for one that is fenced.
         if known == write.writer.inTransaction || write.writer.isFenced(by: known) { return }
+        if case .verified(let token) = write.proof, verifications.isOutdated(token) {
+            throw Refusal(.notLeaderOrFollower, "the leader epoch of \(id) is over")
+        }
         guard case .verified(let token) = write.proof, verifications.has(token, for: write.writer)
         else { throw Refusal(.invalidTxnState, "the transaction has ended in \(id)") }
         if known == nil, write.firstSequence > 0 {

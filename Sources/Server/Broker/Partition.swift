@@ -262,6 +262,7 @@ final class Partition: Sendable {
             if new.epoch > old.epoch {
                 state.leadership = new
                 state.role = nil
+                state.verifications.outdateAll()
                 leads.store(state.isLeading, ordering: .relaxed)
                 let text = "the leader epoch of \(id) is over"
                 return endWaits(&state, Refusal(.notLeaderOrFollower, text))

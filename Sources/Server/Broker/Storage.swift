@@ -58,9 +58,13 @@ final class Storage: Sendable {
     }
 
     /// Whether the broker still has all that it had written when that life of it ended.
-    func hasAll(of life: BrokerImage) -> Bool {
+    ///
+    /// - Parameter lives: what a log directory says of that.
+    func hasAll(
+        of life: BrokerImage, by lives: (LogDirectory) -> UnbrokenLives = \.lives
+    ) -> Bool {
         unusableDirectories.isEmpty
-            && directories.allSatisfy { $0.lives.contains(life.epoch, life.incarnationID) }
+            && directories.allSatisfy { lives($0).contains(life.epoch, life.incarnationID) }
     }
 
     /// How many of `log.dirs` are out of use.

@@ -19,8 +19,10 @@ extension Storage {
     ///
     /// - Parameter image: from before this life is registered, so that a start that ends early is repeated.
     func recoverTransactions(_ image: MetadataImage, _ configuration: BrokerConfiguration) {
+        // A process that is killed in the middle of a write must not have every producer fenced.
         guard let life = image.broker(configuration.nodeID),
-            !hasAll(of: life), image.topic(named: CoordinatorTopic.transactions) != nil,
+            !hasAll(of: life, by: \.likelyLives),
+            image.topic(named: CoordinatorTopic.transactions) != nil,
             image.settings(of: configuration).recoversTransactions(in: image)
         else { return }
         do {

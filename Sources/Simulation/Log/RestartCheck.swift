@@ -57,7 +57,7 @@ struct RestartCheck {
         var told: [String: Int] = [:]
         for finding in report.findings where finding.partition == partition {
             switch finding.kind {
-            case .cut(let file, _, let bytes, _): told[file] = bytes
+            case .cut(let file, _, let bytes, _, _): told[file] = bytes
             case .removedSegment(let file, let bytes): told[file] = bytes
             case .endsBelowRecoveryPoint(let end, let point):
                 throw Violation("it ends at \(end) and had been flushed up to \(point)")
