@@ -99,10 +99,11 @@ extension PartitionCore {
         let wanted = min(Int(batch.header.recordCount), maxRecords - chunk.records.count)
         // No more than there can be: the count in a header is a promise only.
         chunk.reserve(min(wanted, records.bytesLeft / 7 + 1))
+        let content = records.content
         while let place = try records.nextPlace() {
             guard place.offset.rawValue >= chunk.next else { continue }
             guard chunk.records.count < maxRecords else { return }
-            chunk.records.append(try LogRecord(place, of: records, partition: index))
+            chunk.records.append(LogRecord(place, in: content, partition: index))
             chunk.next = place.offset.rawValue + 1
         }
         chunk.next = max(chunk.next, batch.header.nextOffset.rawValue)
@@ -125,23 +126,5 @@ extension RecordBatchHeader {
             transaction.producerID == producerID && transaction.firstOffset <= baseOffset
                 && baseOffset <= transaction.lastOffset
         }
-    }
-}
-
-extension LogRecord {
-    @inline(__always)
-    fileprivate init(
-        _ place: RecordPlace, of records: Records, partition: Int
-    ) throws(BatchError) {
-        self.init(
-            partition: partition, offset: place.offset.rawValue,
-            timestamp: place.timestamp.rawValue,
-            key: records.bytes(at: place.key).map { RecordBytes($0) },
-            value: records.bytes(at: place.value).map { RecordBytes($0) },
-            headers: place.headerCount == 0
-                ? []
-                : try records.headers(of: place).map { header in
-                    LogHeader(header.key.text ?? "", header.value.map { RecordBytes($0) })
-                })
     }
 }

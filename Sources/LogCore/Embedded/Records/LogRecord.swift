@@ -1,5 +1,20 @@
-/// A record as it was read from a topic.
-public struct LogRecord: Sendable, Hashable {
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// A record as it was read from a topic. It shares memory with the records beside it, as `RecordBytes` does.
+public struct LogRecord: Sendable {
+    /// Where a key or a value lies in `content`.
+    private struct Place {
+        var start: Int32 = 0
+        /// -1 where there is none.
+        var count: Int32 = -1
+
+        /// - Precondition: the range ends less than 2 GiB after `origin`, as within any record.
+        init(_ range: Range<Int>?, after origin: Int = 0) {
+            if let range { (start, count) = (Int32(range.lowerBound - origin), Int32(range.count)) }
+        }
+    }
+
     /// The number of its partition: 0 upward.
     public let partition: Int
     /// Its place in the partition: 0 upward, each record above the one before it. Offsets are not
@@ -7,29 +22,107 @@ public struct LogRecord: Sendable, Hashable {
     public let offset: Int64
     /// Milliseconds since 1970-01-01 UTC; -1 where the writer gave none.
     public let timestamp: Int64
-    /// What the record is about; records of one key go to one partition. nil where there is none.
-    public let key: RecordBytes?
-    /// nil says, in a compacted topic, that the key is deleted.
-    public let value: RecordBytes?
-    /// In the writer's order.
-    public let headers: [LogHeader]
+    /// Key, value and headers. One reference for all three: counting references is most of what a record costs.
+    private let content: Bytes
+    private let keyPlace: Place
+    private let valuePlace: Place
+    /// From here to the end of `content` lie the headers, in the form that they have in a batch.
+    private let headersStart: Int32
 
-    /// A record with the given content, for tests of code that takes records.
-    public init(
-        partition: Int, offset: Int64, timestamp: Int64, key: RecordBytes?, value: RecordBytes?,
-        headers: [LogHeader] = []
-    ) {
-        self.partition = partition
-        self.offset = offset
-        self.timestamp = timestamp
-        self.key = key
-        self.value = value
-        self.headers = headers
+    /// What the record is about; records of one key go to one partition. nil where there is none.
+    public var key: RecordBytes? { bytes(at: keyPlace) }
+    /// nil says, in a compacted topic, that the key is deleted.
+    public var value: RecordBytes? { bytes(at: valuePlace) }
+
+    /// In the writer's order. They are decoded at each use.
+    public var headers: [LogHeader] {
+        let encoded = content.slice(Int(headersStart)..<content.count)
+        return RecordBytes(encoded).withSpan { span in
+            var (headers, position): ([LogHeader], Int) = ([], 0)
+            while let (name, value) = RecordPlace.header(in: span, at: &position) {
+                headers.append(
+                    LogHeader(
+                        encoded.slice(name.range ?? 0..<0).text ?? "",
+                        value.range.map { RecordBytes(encoded.slice($0)) }))
+            }
+            return headers
+        }
     }
 
     /// The value of the first header named `name`; nil when there is none, or it has no value.
     public func header(_ name: String) -> RecordBytes? {
         headers.first { $0.name == name }?.value
+    }
+
+    private func bytes(at place: Place) -> RecordBytes? {
+        if place.count < 0 { return nil }
+        return RecordBytes(content.slice(Int(place.start)..<Int(place.start + place.count)))
+    }
+
+    /// - Parameter records: those of a batch, unpacked, in which the place was found.
+    @inline(__always)
+    init(_ place: RecordPlace, in records: Bytes, partition: Int) {
+        let (key, value, headers) = (place.key.range, place.value.range, place.headers)
+        let origin = (key ?? value ?? headers).lowerBound
+        self.partition = partition
+        offset = place.offset.rawValue
+        timestamp = place.timestamp.rawValue
+        content = records.slice(origin..<headers.upperBound)
+        keyPlace = Place(key, after: origin)
+        valuePlace = Place(value, after: origin)
+        headersStart = Int32(headers.lowerBound - origin)
+    }
+
+    /// A record with a copy of the given content, for tests of code that takes records.
+    ///
+    /// - Precondition: the content is less than 2 GiB.
+    public init(
+        partition: Int, offset: Int64, timestamp: Int64, key: RecordBytes?, value: RecordBytes?,
+        headers: [LogHeader] = []
+    ) {
+        var writer = ByteWriter()
+        func write(_ field: RecordBytes?, to writer: inout ByteWriter) -> Place {
+            writer.writeVarint(Int32(field?.count ?? -1))
+            guard let field else { return Place(nil) }
+            writer.write(raw: field.bytes)
+            return Place(writer.count - field.count..<writer.count)
+        }
+        self.partition = partition
+        self.offset = offset
+        self.timestamp = timestamp
+        keyPlace = write(key, to: &writer)
+        valuePlace = write(value, to: &writer)
+        headersStart = Int32(writer.count)
+        for header in headers {
+            _ = write(RecordBytes(header.name), to: &writer)
+            _ = write(header.value, to: &writer)
+        }
+        content = writer.finish()
+    }
+}
+
+extension LogRecord: Hashable, CustomReflectable {
+    public static func == (left: LogRecord, right: LogRecord) -> Bool {
+        (left.partition, left.offset, left.timestamp)
+            == (right.partition, right.offset, right.timestamp)
+            && left.key == right.key && left.value == right.value && left.headers == right.headers
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(partition)
+        hasher.combine(offset)
+        hasher.combine(key)
+        hasher.combine(value)
+    }
+
+    /// What `print` and debuggers show.
+    public var customMirror: Mirror {
+        Mirror(
+            self,
+            children: [
+                "partition": partition, "offset": offset, "timestamp": timestamp, "key": key as Any,
+                "value": value as Any, "headers": headers,
+            ], displayStyle: .struct)
     }
 }
 
