@@ -139,7 +139,17 @@ func framed(_ content: [UInt8]) -> [UInt8] { bigEndian(Int32(content.count)) + c
 
 /// Bytes that differ from place to place.
 func pattern(_ count: Int, seed: Int = 0) -> [UInt8] {
-    (0..<count).map { UInt8(truncatingIfNeeded: ($0 + seed) &* 31 &+ ($0 >> 8) &* 7) }
+    // Plain loops: without the optimiser a range and `map` take a minute for what the tests send.
+    var bytes = [UInt8](repeating: 0, count: min(count, 1 << 16))
+    var (index, value) = (0, UInt8(truncatingIfNeeded: seed &* 31))
+    while index < bytes.count {
+        bytes[index] = value
+        index += 1
+        value &+= index & 255 == 0 ? 38 : 31
+    }
+    // It repeats after 64 KiB.
+    while bytes.count < count { bytes += bytes.prefix(count - bytes.count) }
+    return bytes
 }
 
 struct SocketFailed: Error { let call: String }

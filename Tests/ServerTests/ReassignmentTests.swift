@@ -42,7 +42,7 @@ struct ReassignmentTests {
     private func content(of topic: String, asked node: Int) throws -> [String] {
         var leader = 0
         try eventually {
-            leader = try Int(cluster.connect(to: node).partitions(of: topic)[0].leaderId)
+            leader = try Int(cluster.connect(to: node).partitions(of: topic).first?.leaderId ?? 0)
             return leader > 0
         }
         let client = try cluster.connect(to: leader)
@@ -69,7 +69,8 @@ struct ReassignmentTests {
             #expect(try reassign("t", to: target.map { Int32($0) }, asked: node) == 0)
             try eventually { try !isUnderWay(asked: node) }
             try eventually {
-                let partition = try cluster.connect(to: node).partitions(of: "t")[0]
+                guard let partition = try cluster.connect(to: node).partitions(of: "t").first
+                else { return false }
                 return partition.replicaNodes == target.map { Int32($0) }
                     && Set(partition.isrNodes) == Set(partition.replicaNodes)
             }

@@ -19,8 +19,9 @@ struct TransactionSeedTests {
     /// A seed that is quick to find it.
     private static func firstSeed(of sabotage: Sabotage) -> UInt64 {
         switch sabotage {
-        case .forgottenTransactions: 10
-        case .keptEpoch, .unverifiedTransactions: 3
+        case .forgottenTransactions, .unverifiedTransactions: 2
+        case .keptEpoch: 8
+        case .offsetsOutside: 9
         default: 1
         }
     }

@@ -51,10 +51,11 @@ struct CodeOnly {
     }
 
     private mutating func stepCode(_ parentheses: Int?) {
-        if starts("//") {
+        let isSlash = bytes[index] == 0x2f
+        if isSlash, starts("//") {
             regions.append(.lineComment)
             hide(2)
-        } else if starts("/*") {
+        } else if isSlash, starts("/*") {
             regions.append(.blockComment(depth: 1))
             hide(2)
         } else if let (quotes, hashes) = openingQuotes() {
@@ -79,6 +80,8 @@ struct CodeOnly {
     }
 
     private mutating func stepString(_ quotes: Int, _ hashes: Int) {
+        // Neither a quote nor a backslash.
+        if bytes[index] != 0x22, bytes[index] != 0x5c { return hide(1) }
         let mark = String(repeating: "#", count: hashes)
         if starts(String(repeating: "\"", count: quotes) + mark) {
             regions.removeLast()

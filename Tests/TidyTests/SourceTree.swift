@@ -61,9 +61,10 @@ enum SourceTree {
 ///
 /// - Parameter member: whether it counts as a member of something too, after a dot.
 func contains(_ word: String, in line: String, asMember member: Bool = true) -> Bool {
+    // Nearly all lines end here, and the loop below is slow without the optimiser.
+    if unsafe strstr(line, word) == nil { return false }
     let bytes = Array(line.utf8)
     let wanted = Array(word.utf8)
-    guard bytes.count >= wanted.count else { return false }
     for start in 0...(bytes.count - wanted.count) where bytes[start...].starts(with: wanted) {
         let before = start > 0 ? bytes[start - 1] : UInt8(ascii: " ")
         let end = start + wanted.count

@@ -167,7 +167,8 @@ public struct ByteReader: Sendable {
         }
         // Shorter text has no room for a long run of marks.
         guard count > 60, isOfPeer else { return text }
-        let isASCII = text.utf8.allSatisfy { $0 < 0x80 }
+        // Every other character has fewer UTF-16 units than bytes, and a string knows whether it is ASCII.
+        let isASCII = text.utf16.count == count
         let weight = count / (isASCII ? 512 : 16)
         elementsLeft -= weight
         // Squared: real names weigh little, and the longest leave room for a few elements only.

@@ -1,3 +1,5 @@
+internal import Glibc
+
 /// Raw memory with reference counting and nothing else: no element type, no growth, no zeroing.
 ///
 /// `@unchecked Sendable`: the address and the capacity never change, and the memory is written only
@@ -117,8 +119,8 @@ public struct Bytes: Sendable {
     func text(in range: Range<Int>) -> String? {
         unsafe withUnsafeBytes { memory in
             let utf8 = unsafe memory[range].assumingMemoryBound(to: UInt8.self)
-            // Nearly all text is ASCII, and `String(validating:)` costs it a thousand instructions.
-            if unsafe utf8.reduce(0, |) < 0x80 {
+            // Nearly all text is short and ASCII, and `String(validating:)` costs it a thousand instructions.
+            if utf8.count <= 256, unsafe utf8.reduce(0, |) < 0x80 {
                 return unsafe String(decoding: utf8, as: UTF8.self)
             }
             return unsafe String(validating: utf8, as: UTF8.self)
@@ -129,9 +131,9 @@ public struct Bytes: Sendable {
 extension Bytes: Equatable {
     public static func == (left: Bytes, right: Bytes) -> Bool {
         guard left.count == right.count else { return false }
-        return unsafe left.withUnsafeBytes { a in
-            unsafe right.withUnsafeBytes { b in unsafe a.elementsEqual(b) }
-        }
+        defer { withExtendedLifetime((left, right)) {} }
+        return unsafe memcmp(
+            left.storage.base + left.offset, right.storage.base + right.offset, left.count) == 0
     }
 }
 
