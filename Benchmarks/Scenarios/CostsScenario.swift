@@ -5,7 +5,7 @@ internal import LogCore
 /// What one operation costs, counted by valgrind: no clock is read, so a busy machine gives the same.
 ///
 /// A process runs once without the operation and once with many. The difference is theirs.
-/// Requests are sent a hundred at a time. The thresholds keep what was reached; they are no goals.
+/// Requests are sent a hundred at a time, those of transactions one by one. The thresholds keep what was reached; they are no goals.
 struct CostsScenario: Scenario {
     let name = "costs"
     let summary = "instructions, allocations and bytes of one operation, against thresholds"
@@ -15,6 +15,7 @@ struct CostsScenario: Scenario {
         case produce = "a produce of 100 bytes"
         case fetch = "a fetch of one batch"
         case commit = "a commit of one offset"
+        case transaction = "a transaction of 10 records over 10 partitions"
         case append = "an embedded append"
         case read = "an embedded read by offset"
         case lend = "a batch of one record, lent"
@@ -24,7 +25,8 @@ struct CostsScenario: Scenario {
             switch self {
             case .produce: [11_500, 2.3, 150]
             case .fetch: [23_800, 16.6, 1650]
-            case .commit: [79_400, 41, 4900]
+            case .commit: [75_000, 41, 4900]
+            case .transaction: [395_000, 170, 22_000]
             case .append: [6550, 2.1, 240]
             case .lend: [1720, 0.1, 2800]
             case .read: [7400, 5.1, 8800]
@@ -37,18 +39,22 @@ struct CostsScenario: Scenario {
 
     private static let units = ["instructions", "allocations", "bytes"]
     private static let (blocks, blockSize) = (40, 100)
+    private static let transactionsABlock = 5
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         let (broker, store) = (try count(.produce, 0, bench), try count(.append, 0, bench))
         var figures: [Figure] = []
         for operation in Operation.allCases {
             let totals = try count(operation, Self.blocks, bench)
+            let (without, times) =
+                operation == .transaction
+                ? (try count(operation, 0, bench), Self.blocks * Self.transactionsABlock)
+                : (operation.isEmbedded ? store : broker, Self.blocks * Self.blockSize)
             for (index, unit) in Self.units.enumerated() {
-                let more = totals[index] - (operation.isEmbedded ? store : broker)[index]
                 figures.append(
                     Figure(
                         what: operation.rawValue, unit: unit,
-                        ours: more / Double(Self.blocks * Self.blockSize),
+                        ours: (totals[index] - without[index]) / Double(times),
                         budget: .atMost(operation.thresholds[index])))
             }
         }
@@ -88,9 +94,18 @@ struct CostsScenario: Scenario {
         _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String,
         _ bench: Workbench
     ) throws(BenchmarkFailed) {
-        let settings = ["num.network.threads=1", "offsets.topic.num.partitions=1"]
+        let settings = [
+            "num.network.threads=1", "offsets.topic.num.partitions=1",
+            "transaction.state.log.num.partitions=1",
+        ]
         let broker = try Served(bench.spawnBroker(in: directory, settings, under: tool))
         let client = KafkaClient(socket: try broker.connect())
+        if operation == .transaction {
+            try client.createTopic("t", partitions: 10)
+            var producer = try TransactionProducer(client, partitions: 10, .firstGeneration)
+            for _ in 0...blocks * Self.transactionsABlock { try producer.send(10) }
+            return try broker.stop()
+        }
         try client.createTopic("t", partitions: 1)
         let produce = KafkaClient.produceFrame(
             topic: "t", try KafkaClient.batch(bytes: 0, value: 100))

@@ -111,7 +111,7 @@ struct TransactionsScenario: Scenario {
 }
 
 /// An idempotent producer to all partitions of the topic `t`, with transactions or without.
-private struct TransactionProducer {
+struct TransactionProducer {
     enum Kind { case idempotent, firstGeneration, secondGeneration }
 
     private let kind: Kind

@@ -12,6 +12,9 @@ extension Identifier {
         left.rawValue < right.rawValue
     }
     public var description: String { String(rawValue) }
+
+    /// What dictionaries ask for. An integer's own is as safe as the general way, at a third of the cost.
+    @inlinable public func _rawHashValue(seed: Int) -> Int { rawValue._rawHashValue(seed: seed) }
 }
 
 /// A record's place in its partition: 0 upward. -1 stands for "none" where Kafka has it so.
@@ -107,4 +110,18 @@ public struct TopicPartition: Hashable, Sendable, Comparable, CustomStringConver
     }
     /// Kafka's directory name for the partition.
     public var description: String { "\(topic)-\(partition)" }
+}
+
+extension [TopicPartition] {
+    /// As requests list them: one entry for each run of partitions of one topic.
+    public var byTopic: [(topic: String, partitions: [Int32])] {
+        var topics: [(topic: String, partitions: [Int32])] = []
+        var rest = self[...]
+        while let topic = rest.first?.topic {
+            let run = rest.prefix { $0.topic == topic }
+            topics.append((topic, run.map(\.partition.rawValue)))
+            rest = rest[run.endIndex...]
+        }
+        return topics
+    }
 }

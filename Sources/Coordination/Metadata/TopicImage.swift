@@ -14,6 +14,8 @@ package struct TopicImage: Equatable, Sendable {
         self.partitions = partitions
     }
 
+    package func has(_ index: PartitionIndex) -> Bool { position(of: index) != nil }
+
     package subscript(index: PartitionIndex) -> PartitionImage? {
         position(of: index).map { partitions[$0] }
     }
@@ -52,6 +54,8 @@ package struct TopicImage: Equatable, Sendable {
     private func position(of index: PartitionIndex) -> Int? {
         let guess = Int(index.rawValue)
         if partitions.indices.contains(guess), partitions[guess].index == index { return guess }
+        // Without gaps there is no other place, and one request may name a million that do not exist.
+        if partitions.last?.index.rawValue == Int32(clamping: partitions.count - 1) { return nil }
         return partitions.firstIndex { $0.index == index }
     }
 }

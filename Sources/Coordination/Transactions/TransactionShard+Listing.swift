@@ -15,13 +15,10 @@ extension TransactionShard {
         state.transactionStartTimeMs = producer.start.rawValue
         state.producerId = producer.id.rawValue
         state.producerEpoch = producer.epoch.rawValue
-        for partition in producer.partitions {
-            if state.topics.last?.topic != partition.topic {
-                var topic = DescribeTransactionsResponse.TopicData()
-                topic.topic = partition.topic
-                state.topics.append(topic)
-            }
-            state.topics[state.topics.count - 1].partitions.append(partition.partition.rawValue)
+        state.topics = producer.partitions.byTopic.map { run in
+            var topic = DescribeTransactionsResponse.TopicData()
+            (topic.topic, topic.partitions) = run
+            return topic
         }
         return [.answer(call.ticket, .described(state))]
     }

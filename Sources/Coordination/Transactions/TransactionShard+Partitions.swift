@@ -21,7 +21,7 @@ extension TransactionShard {
         do throws(Refusal) {
             let entry = try entry(of: id, for: writer)
             if case .ongoing(let present) = entry.producer.phase,
-                partitions.allSatisfy(present.contains)
+                present.contains(allOf: partitions)
             {
                 return [.answer(call.ticket, .result(TransactionResult()))]
             }
@@ -50,11 +50,14 @@ extension TransactionShard {
     ) -> [TransactionEffect] {
         var codes: [ErrorCode]
         do throws(Refusal) {
-            var present: Set<TopicPartition> = []
+            var present = TransactionPartitions()
             if case .ongoing(let all) = try entry(of: id, for: writer).producer.phase {
                 present = all
             }
-            codes = partitions.map { present.contains($0) ? .noError : .transactionAbortable }
+            let hasAll = present.contains(allOf: partitions)
+            codes = partitions.map {
+                hasAll || present.contains($0) ? .noError : .transactionAbortable
+            }
         } catch {
             let code = error.code
             codes = partitions.map { _ in code }

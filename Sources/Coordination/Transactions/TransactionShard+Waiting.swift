@@ -41,6 +41,7 @@ extension TransactionShard {
     mutating func serveWaiting(
         of id: String, _ now: ShardTime, _ effects: inout [TransactionEffect]
     ) {
+        if waiting.isEmpty { return }
         if case .ending? = entries[id]?.producer.phase { return }
         while let request = waiting[id]?.first {
             waiting[id]?.removeFirst()

@@ -42,7 +42,7 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     struct Markers: Sendable {
         let number: UInt64
         /// Partitions that have none yet.
-        var open: Set<TopicPartition>
+        var open: TransactionPartitions
     }
 
     package let settings: TransactionSettings
@@ -122,17 +122,17 @@ extension TransactionShard {
         func size(_ producer: TransactionalProducer?) -> Int {
             producer.map { id.utf8.count + 384 + 64 * $0.partitionCount } ?? 0
         }
-        let bytes = size(producer) - size(entries[id]?.producer)
+        let sizeBefore = entries.update(id) { entry in
+            let before = size(entry.producer)
+            if let producer { entry = Entry(producer: producer, lastEpoch: lastEpoch) }
+            return before
+        }
+        if sizeBefore == nil || producer == nil {
+            entries[id] = producer.map { Entry(producer: $0, lastEpoch: lastEpoch) }
+        }
+        let bytes = size(producer) - (sizeBefore ?? 0)
         taken += bytes
         memory.take(bytes)
-        guard let producer else {
-            entries[id] = nil
-            return
-        }
-        let isKnown: Void? = entries.update(id) { entry in
-            (entry.producer, entry.lastEpoch, entry.markers) = (producer, lastEpoch, nil)
-        }
-        if isKnown == nil { entries[id] = Entry(producer: producer, lastEpoch: lastEpoch) }
     }
 
     /// Markers of transactions that were decided are written again, all of them: which of them are
@@ -154,7 +154,7 @@ extension TransactionShard {
         if case .answer(let ticket, let result) = append.purpose {
             effects.append(.answer(ticket, .result(result)))
         }
-        sendMarkers(of: append.id, now, &effects)
+        if case .ending? = append.producer?.phase { sendMarkers(of: append.id, now, &effects) }
         serveWaiting(of: append.id, now, &effects)
         return effects
     }
@@ -203,12 +203,12 @@ extension TransactionShard {
         lastOrder += 1
         let number = lastOrder
         entries.update(id) { $0.markers = Markers(number: number, open: partitions) }
-        if partitions.isEmpty { return completeIfMarked(id, now, &effects) }
+        if partitions.all.isEmpty { return completeIfMarked(id, now, &effects) }
         effects.append(
             .order(
                 MarkerOrder(
                     transactionalID: id, number: number, producer: producer.writer,
-                    outcome: outcome, partitions: partitions.sorted(),
+                    outcome: outcome, partitions: partitions.all,
                     transactionVersion: producer.clientVersion)))
     }
 
@@ -219,7 +219,7 @@ extension TransactionShard {
         var effects: [TransactionEffect] = []
         let isCurrent = entries.update(id) { entry in
             guard entry.markers?.number == order else { return false }
-            entry.markers?.open.subtract(partitions)
+            entry.markers?.open.remove(partitions)
             return true
         }
         if isCurrent == true { completeIfMarked(id, now, &effects) }
@@ -229,7 +229,7 @@ extension TransactionShard {
     private func completeIfMarked(
         _ id: String, _ now: ShardTime, _ effects: inout [TransactionEffect]
     ) {
-        guard let entry = entries[id], entry.markers?.open.isEmpty == true,
+        guard let entry = entries[id], entry.markers?.open.all.isEmpty == true,
             case .ending(let outcome, _) = entry.producer.phase
         else { return }
         effects.append(

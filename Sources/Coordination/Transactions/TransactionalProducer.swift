@@ -14,9 +14,9 @@ package struct TransactionalProducer: Equatable, Sendable {
 
     package enum Phase: Equatable, Sendable {
         case empty
-        case ongoing(Set<TopicPartition>)
+        case ongoing(TransactionPartitions)
         /// The partitions are to get their markers.
-        case ending(Outcome, Set<TopicPartition>)
+        case ending(Outcome, TransactionPartitions)
         case ended(Outcome)
     }
 
@@ -64,14 +64,14 @@ package struct TransactionalProducer: Equatable, Sendable {
     ]
 
     /// The partitions that the transaction has written to, in order.
-    package var partitions: [TopicPartition] { partitionSet.sorted() }
+    package var partitions: [TopicPartition] { partitionSet.all }
 
-    var partitionCount: Int { partitionSet.count }
+    var partitionCount: Int { partitions.count }
 
-    private var partitionSet: Set<TopicPartition> {
+    private var partitionSet: TransactionPartitions {
         switch phase {
         case .ongoing(let partitions), .ending(_, let partitions): partitions
-        case .empty, .ended: []
+        case .empty, .ended: TransactionPartitions()
         }
     }
 }
@@ -85,13 +85,13 @@ extension TransactionalProducer {
 
     /// With more partitions. A transaction begins with its first ones.
     func adding(
-        _ partitions: some Sequence<TopicPartition>, clientVersion: Int16, at now: Timestamp
+        _ partitions: [TopicPartition], clientVersion: Int16, at now: Timestamp
     ) -> TransactionalProducer {
         var next = self
         if case .ongoing(let present) = phase {
-            next.phase = .ongoing(present.union(partitions))
+            next.phase = .ongoing(TransactionPartitions(present.all + partitions))
         } else {
-            next.phase = .ongoing(Set(partitions))
+            next.phase = .ongoing(TransactionPartitions(partitions))
             next.start = now
         }
         next.clientVersion = clientVersion
@@ -138,13 +138,12 @@ extension TransactionalProducer {
 extension TransactionalProducer {
     /// nil for a state that is not known here.
     package init?(_ value: TransactionLogValue) {
-        var partitions: Set<TopicPartition> = []
-        for topic in value.transactionPartitions ?? [] {
-            for index in topic.partitionIds {
-                partitions.insert(
-                    TopicPartition(topic: topic.topic, partition: PartitionIndex(index)))
-            }
-        }
+        let partitions = TransactionPartitions(
+            (value.transactionPartitions ?? []).flatMap { topic in
+                topic.partitionIds.map {
+                    TopicPartition(topic: topic.topic, partition: PartitionIndex($0))
+                }
+            })
         let phase: Phase
         switch value.transactionStatus {
         case 0: phase = .empty
@@ -180,15 +179,10 @@ extension TransactionalProducer {
     }
 
     private var topics: [TransactionLogValue.PartitionsSchema] {
-        var topics: [TransactionLogValue.PartitionsSchema] = []
-        for partition in partitions {
-            if topics.last?.topic != partition.topic {
-                var topic = TransactionLogValue.PartitionsSchema()
-                topic.topic = partition.topic
-                topics.append(topic)
-            }
-            topics[topics.count - 1].partitionIds.append(partition.partition.rawValue)
+        partitions.byTopic.map { run in
+            var topic = TransactionLogValue.PartitionsSchema()
+            (topic.topic, topic.partitionIds) = run
+            return topic
         }
-        return topics
     }
 }

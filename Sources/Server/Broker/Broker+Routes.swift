@@ -106,12 +106,12 @@ extension Broker {
         let transactions = coordinators.transactions
         return [
             Route(InitProducerIdHandler(producerIDs: producerIDs, transactions: transactions)),
-            Route(AddPartitionsToTxnHandler(view: view, transactions: transactions)),
+            Route(hot: AddPartitionsToTxnHandler(view: view, transactions: transactions)),
             Route(
                 AddOffsetsToTxnHandler(
                     view: view, groups: coordinators.groups, transactions: transactions,
                     topicCreation: topicCreation)),
-            Route(EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
+            Route(hot: EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
             Route(WriteTxnMarkersHandler(writer: coordinators.markerWriter)),
             Route(DescribeTransactionsHandler(transactions: transactions)),
             Route(ListTransactionsHandler(transactions: transactions, background: background)),

@@ -58,7 +58,7 @@ struct ProduceAppend: Sendable {
     /// Returns what is to be said of a batch; nil where it is too much work.
     private mutating func append(
         _ data: ProduceRequest.PartitionProduceData, of topic: ProduceRequest.TopicProduceData,
-        at place: (topic: Int, part: Int), _ now: Timestamp, _ budget: inout ValidationBudget,
+        at place: ProduceProofs.Place, _ now: Timestamp, _ budget: inout ValidationBudget,
         _ log: any LogSink
     ) -> ProduceResponse.PartitionProduceResponse? {
         guard budget.take(ValidationBudget.batchCost) else { return nil }
@@ -69,7 +69,8 @@ struct ProduceAppend: Sendable {
             let partition = try cluster.partition(
                 forProducer: topic.name, topic.topicId, data.index, version: version)
             meter = partition.meter
-            guard let result = try append(data.records, to: partition, now, &budget) else {
+            guard let result = try append(data.records, at: place, to: partition, now, &budget)
+            else {
                 return nil
             }
             part.fill(result)
@@ -90,7 +91,8 @@ struct ProduceAppend: Sendable {
     }
 
     private func append(
-        _ records: Payload?, to partition: Partition, _ now: Timestamp,
+        _ records: Payload?, at place: ProduceProofs.Place, to partition: Partition,
+        _ now: Timestamp,
         _ budget: inout ValidationBudget
     ) throws(Refusal) -> AppendResult? {
         guard case .bytes(let bytes) = records, !bytes.isEmpty else {
@@ -102,16 +104,15 @@ struct ProduceAppend: Sendable {
         guard let batch = try validation.check(bytes, &budget) else { return nil }
         return try partition.append(
             batch, acks: request.acks, now: now,
-            on: AppendTerms(transaction: try transaction(of: batch, in: partition)))
+            on: AppendTerms(transaction: try transaction(of: batch, at: place)))
     }
 
     private func transaction(
-        of records: Bytes, in partition: Partition
+        of batch: Bytes, at place: ProduceProofs.Place
     ) throws(Refusal) -> AppendTerms.Transaction {
-        guard request.transactionalId != nil, let batch = try? RecordBatch(atFrontOf: records),
-            batch.header.attributes.isTransactional
+        guard request.transactionalId != nil, let header = RecordBatchHeader(transactional: batch)
         else { return .plain }
-        return .within(try proofs.write(batch.header, to: partition.id))
+        return .within(try proofs.write(header, at: place))
     }
 }
 

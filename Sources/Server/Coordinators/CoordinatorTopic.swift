@@ -48,14 +48,24 @@ package struct CoordinatorTopic: Equatable, Sendable {
 }
 
 extension MetadataImage {
-    /// The partition of a coordinators' topic that a group or a transactional id belongs to, as every Kafka broker
-    /// reckons it: Java's hash of the id, without its sign. nil while the topic does not exist.
+    /// The partition of a coordinators' topic that a group or a transactional id belongs to; nil while the topic
+    /// does not exist.
     package func partition(coordinating id: String, in topic: String) -> TopicPartition? {
         guard let topic = self.topic(named: topic) else { return nil }
+        return TopicPartition(
+            topic: topic.name,
+            partition: PartitionIndex(coordinating: id, of: topic.partitions.count))
+    }
+}
+
+extension PartitionIndex {
+    /// As every Kafka broker reckons it: Java's hash of the id, without its sign.
+    ///
+    /// - Parameter count: partitions of the coordinators' topic; at least 1.
+    init(coordinating id: String, of count: Int) {
         var hash: Int32 = 0
         for unit in id.utf16 { hash = hash &* 31 &+ Int32(unit) }
-        let index = hash == .min ? 0 : abs(hash) % Int32(topic.partitions.count)
-        return TopicPartition(topic: topic.name, partition: PartitionIndex(index))
+        self.init(hash == .min ? 0 : abs(hash) % Int32(count))
     }
 }
 

@@ -4,6 +4,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 internal import LogCore
+internal import Synchronization
 
 /// Requests that may wait for an answer; one more is refused.
 private let waitingLimit = 100_000
@@ -42,8 +43,8 @@ private final class Watcher: PartitionWaiter {
     func wake(at _: Int) { body() }
 }
 
-/// Runs a coordinator's shard of one partition of its topic, on one event loop: that loop takes every
-/// step, so they come one after another, and its timers are the shard's.
+/// Runs a coordinator's shard of one partition of its topic. Every step is a job of its `StepQueue`,
+/// so they come one after another.
 ///
 /// States: *loading* (a background thread reads the partition; requests wait a moment for it, then
 /// they are refused with COORDINATOR_LOAD_IN_PROGRESS), *active*, *unsaved* (what the shard appended
@@ -54,10 +55,10 @@ private final class Watcher: PartitionWaiter {
 /// Effects are those of the shard: records are appended at once, answers and orders leave when what
 /// was appended before them is committed.
 ///
-/// `@unchecked Sendable`: the variables are touched on `loop` alone; the rest never changes.
+/// `@unchecked Sendable`: the variables are touched by jobs of `steps` alone; the rest never changes.
 final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendable {
     typealias Step = @Sendable (inout Shard, ShardCall) -> [Shard.Effect]
-    /// Called on the driver's loop, when what the order rests on is committed.
+    /// Called by a job of the driver, when what the order rests on is committed.
     typealias OrderHandler = @Sendable (Shard.Order, ShardDriver<Shard>) -> Void
 
     private struct Answered: Sendable {
@@ -70,7 +71,8 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendabl
     let partition: Partition
     /// That in which the shard is led here.
     let epoch: LeaderEpoch
-    let loop: any EventLoop
+    private let steps: StepQueue
+    private let lossCount = Atomic(0)
     private let loader: ShardLoader<Shard>
     private let compression: Compression
     private let handleOrder: OrderHandler
@@ -90,66 +92,55 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendabl
     private var answers = CommittedOutputs<Answered>()
     private var orders = CommittedOutputs<Shard.Order>()
     /// Set while answers wait for their commit.
-    private var commitTimer: TimerToken?
-    private var timers: [Shard.Timer: TimerToken] = [:]
+    private var commitTimer: StepQueue.Alarm?
+    private var timers: [Shard.Timer: StepQueue.Alarm] = [:]
+    private var lastStep = MonotonicTime(nanoseconds: .min)
 
     init(
-        of partition: Partition, _ loader: ShardLoader<Shard>, loop: any EventLoop,
+        of partition: Partition, _ loader: ShardLoader<Shard>, steps: StepQueue,
         compression: Compression,
         cluster: MetadataImage, handleOrder: @escaping OrderHandler
     ) {
         self.loader = loader
         self.partition = partition
         epoch = partition.leaderEpoch
-        self.loop = loop
+        self.steps = steps
         self.cluster = cluster
         self.compression = compression
         self.handleOrder = handleOrder
     }
-
 }
 
 // MARK: From any thread
 
 extension ShardDriver where Shard: ~Copyable {
+    /// Names the present shard. It changes when that is given up, after which nothing may come of its orders.
+    var life: Int { lossCount.load(ordering: .relaxed) }
+
     /// Begins to load, and lets requests wait for it meanwhile. Once.
     func start() {
-        loop.enter { [self] in
-            let end = loop.now.adding(milliseconds: patienceMilliseconds)
-            _ = loop.schedule(at: end) { [self] in submitEarlyRequests() }
+        steps.run { [self] in
+            let end = steps.now.adding(milliseconds: patienceMilliseconds)
+            steps.schedule(at: end) { [self] in submitEarlyRequests() }
             load()
         }
     }
 
     /// Takes a step for a request. Of the step's answers one is for the request: `answer` gets it,
-    /// or the reason why there is none, on the loop.
+    /// or the reason why there is none, on any loop, maybe before this returns.
     func submit(
         version: Int16, client: ShardClient, step body: @escaping Step,
         answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
     ) {
-        loop.enter { [self] in
-            if shard == nil, let count = early?.count, count < waitingLimit {
-                early?.append { [self] in
-                    submit(version: version, client: client, step: body, answer: answer)
-                }
-                return
-            }
-            if shard == nil { return answer(.failure(absence.refusal(Shard.subject))) }
-            if waiting.count >= waitingLimit {
-                let text = "\(waiting.count) requests wait for \(Shard.subject) of \(partition.id)"
-                return answer(.failure(Refusal(.coordinatorNotAvailable, text)))
-            }
-            lastTicket += 1
-            let ticket = ShardTicket(lastTicket)
-            waiting[ticket] = answer
-            let call = ShardCall(ticket: ticket, version: version, client: client, now: now)
-            step { body(&$0, call) }
-        }
+        steps.run { [self] in accept(version, client, body, answer) }
     }
 
-    /// Takes a step that nobody waits for. Nothing happens where there is no shard.
-    func perform(_ body: @escaping @Sendable (inout Shard, ShardTime) -> [Shard.Effect]) {
-        loop.enter { [self] in
+    /// Takes a step that nobody waits for. Nothing happens where the shard of that `life` is gone.
+    func perform(
+        in life: Int, _ body: @escaping @Sendable (inout Shard, ShardTime) -> [Shard.Effect]
+    ) {
+        steps.run { [self] in
+            if life != self.life { return }
             let now = now
             step { body(&$0, now) }
         }
@@ -164,7 +155,7 @@ extension ShardDriver where Shard: ~Copyable {
         _ batch: Bytes, _ marker: AppendedMarker,
         _ done: @escaping @Sendable (Refusal?) -> Void
     ) {
-        loop.enter { [self] in
+        steps.run { [self] in
             if shard == nil { return done(absence.refusal(Shard.subject)) }
             do throws(Refusal) {
                 let result = try append(batch, .marker(marker))
@@ -176,14 +167,14 @@ extension ShardDriver where Shard: ~Copyable {
         }
     }
 
-    /// Gives `body` an overview of the shard, on the loop; nil where it is not loaded, or gone.
+    /// Gives `body` an overview of the shard, on any loop; nil where it is not loaded, or gone.
     func overview(_ body: @escaping @Sendable (Shard.Overview?) -> Void) {
-        loop.enter { [self] in body(shard?.overview) }
+        steps.run { [self] in body(shard?.overview) }
     }
 
     /// The cluster's topics, or settings that concern the shard, have changed.
     func metadataChanged(_ image: MetadataImage) {
-        loop.enter { [self] in
+        steps.run { [self] in
             cluster = image
             shard?.cluster = image
         }
@@ -192,24 +183,25 @@ extension ShardDriver where Shard: ~Copyable {
     /// The partition is led elsewhere from now on, or the broker stops: everyone who waits is
     /// refused.
     func resign() {
-        loop.enter { [self] in giveUp(.gone("\(partition.id) is not led here any more")) }
+        steps.run { [self] in giveUp(.gone("\(partition.id) is not led here any more")) }
     }
 }
 
-// MARK: On the loop: the shard's life
+// MARK: In a job: the shard's life
 
 extension ShardDriver where Shard: ~Copyable {
     private var now: ShardTime {
-        ShardTime(monotonic: loop.now, wall: world.clock.wall())
+        lastStep = max(lastStep, steps.now)
+        return ShardTime(monotonic: lastStep, wall: world.clock.wall())
     }
 
     private func load() {
         let accepted = world.background.submit(to: .loading) { [self, cluster] in
             let result = Result { () throws(LogReadError) in try loader.load(in: cluster) }
-            loop.execute { [self] in loaded(result) }
+            steps.run { [self] in loaded(result) }
         }
         if accepted { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: 100)) { [self] in load() }
+        steps.schedule(at: steps.now.adding(milliseconds: 100)) { [self] in load() }
     }
 
     /// Lets those who waited for the shard try, and nobody wait any more.
@@ -235,7 +227,9 @@ extension ShardDriver where Shard: ~Copyable {
             shard = loaded.take()
             // It may have changed meanwhile.
             shard?.cluster = cluster
-            let watcher = Watcher { [self] in loop.enter { [self] in sendCommitted() } }
+            // Made once: each append wakes the watcher.
+            let job: StepQueue.Job = { [self] in sendCommitted() }
+            let watcher = Watcher { [steps] in steps.run(job) }
             self.watcher = watcher
             partition.park(watcher)
             carryOut(loaded.effects)
@@ -249,11 +243,12 @@ extension ShardDriver where Shard: ~Copyable {
     /// Nothing is coordinated here any more: everyone who waits is refused, and whoever comes.
     private func giveUp(_ absence: Absence) {
         shard = nil
+        lossCount.add(1, ordering: .relaxed)
         self.absence = absence
         submitEarlyRequests()
         answers = CommittedOutputs()
         orders = CommittedOutputs()
-        for token in timers.values { loop.cancel(token) }
+        for alarm in timers.values { steps.cancel(alarm) }
         timers = [:]
         if let watcher = watcher.take() { partition.unpark(watcher) }
         let refused = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
@@ -270,12 +265,12 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func saveLater() {
-        let time = loop.now.adding(milliseconds: saveMilliseconds)
-        _ = loop.schedule(at: time) { [self] in
+        let time = steps.now.adding(milliseconds: saveMilliseconds)
+        steps.schedule(at: time) { [self] in
             guard case .unsaved = absence else { return }
             let accepted = world.background.submit(to: .loading) { [self] in
                 let result = Result { () throws(LogError) in try partition.log.flush() }
-                loop.execute { [self] in saved(result) }
+                steps.run { [self] in saved(result) }
             }
             if !accepted { saveLater() }
         }
@@ -293,9 +288,29 @@ extension ShardDriver where Shard: ~Copyable {
     }
 }
 
-// MARK: On the loop: steps and their effects
+// MARK: In a job: steps and their effects
 
 extension ShardDriver where Shard: ~Copyable {
+    private func accept(
+        _ version: Int16, _ client: ShardClient, _ body: @escaping Step,
+        _ answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
+    ) {
+        if shard == nil, let count = early?.count, count < waitingLimit {
+            early?.append { [self] in accept(version, client, body, answer) }
+            return
+        }
+        if shard == nil { return answer(.failure(absence.refusal(Shard.subject))) }
+        if waiting.count >= waitingLimit {
+            let text = "\(waiting.count) requests wait for \(Shard.subject) of \(partition.id)"
+            return answer(.failure(Refusal(.coordinatorNotAvailable, text)))
+        }
+        lastTicket += 1
+        let ticket = ShardTicket(lastTicket)
+        waiting[ticket] = answer
+        let call = ShardCall(ticket: ticket, version: version, client: client, now: now)
+        step { body(&$0, call) }
+    }
+
     /// Takes a step of the shard in its place, where there is one. The shard is never taken out for
     /// it: a step may lead to another before it returns.
     private func step(_ body: (inout Shard) -> [Shard.Effect]) {
@@ -303,6 +318,7 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func carryOut(_ effects: [Shard.Effect]) {
+        if effects.isEmpty { return }
         for effect in effects {
             switch effect {
             case .append(let records): append(records)
@@ -312,7 +328,7 @@ extension ShardDriver where Shard: ~Copyable {
             case .order(let order): orders.add(order)
             case .setTimer(let timer, let time): set(timer, at: time)
             case .cancelTimer(let timer):
-                if let token = timers.removeValue(forKey: timer) { loop.cancel(token) }
+                if let alarm = timers.removeValue(forKey: timer) { steps.cancel(alarm) }
             case .note(let level, let line): world.log(level, line)
             }
         }
@@ -320,8 +336,8 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func set(_ timer: Shard.Timer, at time: MonotonicTime) {
-        if let token = timers.removeValue(forKey: timer) { loop.cancel(token) }
-        timers[timer] = loop.schedule(at: time) { [self] in
+        if let alarm = timers.removeValue(forKey: timer) { steps.cancel(alarm) }
+        timers[timer] = steps.schedule(at: time) { [self] in
             timers[timer] = nil
             step { $0.fired(timer, at: now) }
         }
@@ -375,8 +391,7 @@ extension ShardDriver where Shard: ~Copyable {
 
     private func waitForDisk(_ result: AppendResult, end: Offset) {
         partition.whenOnDisk(result) { [self] refusal in
-            // Not in the middle of the step, should this come at once.
-            loop.execute { [self] in
+            steps.run { [self] in
                 if let refusal { return lost(refusal) }
                 deliver(answers.take(onDisk: end), orders.take(onDisk: end))
             }
@@ -390,8 +405,8 @@ extension ShardDriver where Shard: ~Copyable {
             deliver(answers.take(committed: committed), orders.take(committed: committed))
         }
         if answers.isEmpty || commitTimer != nil { return }
-        let (time, last) = (loop.now.adding(milliseconds: commitMilliseconds), lastAnswer)
-        commitTimer = loop.schedule(at: time) { [self] in
+        let (time, last) = (steps.now.adding(milliseconds: commitMilliseconds), lastAnswer)
+        commitTimer = steps.schedule(at: time) { [self] in
             commitTimer = nil
             let refusal = Refusal(
                 .coordinatorNotAvailable, "too few replicas have the records of \(Shard.subject)")

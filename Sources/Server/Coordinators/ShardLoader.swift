@@ -6,7 +6,7 @@ internal import LogCore
 internal import Synchronization
 
 /// A shard whose log has been replayed, and what is to be done when it begins to serve. Carries it
-/// from the thread that loaded it to its loop.
+/// from the thread that loaded it to its driver.
 final class LoadedShard<Shard: CoordinatorShard & ~Copyable>: Sendable {
     private let shard: Mutex<Shard?>
     let effects: [Shard.Effect]

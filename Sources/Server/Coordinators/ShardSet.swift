@@ -17,6 +17,8 @@ final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
 
     private struct State {
         var drivers: [Int32: Driver] = [:]
+        /// Of the topic; 0 while it does not exist.
+        var partitionCount = 0
         /// The metadata that the drivers have.
         var image: MetadataImage?
 
@@ -74,6 +76,7 @@ extension ShardSet where Shard: ~Copyable {
             }
             let isNew = state.image.map { $0.differsForCoordinators(from: now.image) } ?? true
             state.image = now.image
+            state.partitionCount = now.image.topic(named: topic.name)?.partitions.count ?? 0
             return (resigning, starting, others, isNew)
         }
         for driver in resigning { driver.resign() }
@@ -87,8 +90,8 @@ extension ShardSet where Shard: ~Copyable {
         let loader = ShardLoader(
             log: partition.log, world: world, pieceBytes: topic.loadBytes, make: make)
         return Driver(
-            of: partition, loader, loop: loop, compression: topic.compression, cluster: image,
-            handleOrder: handleOrder)
+            of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),
+            compression: topic.compression, cluster: image, handleOrder: handleOrder)
     }
 
     /// Refuses everyone who waits: the broker stops.
@@ -115,15 +118,21 @@ extension ShardSet where Shard: ~Copyable {
         state.withLock { $0.drivers[index.rawValue] }
     }
 
-    private func driver(of id: String) throws(Refusal) -> Driver {
-        let cluster = view.now
-        guard let partition = partition(of: id, in: cluster.image) else {
-            throw Refusal(.coordinatorNotAvailable, "\(topic.name) does not exist yet")
+    /// Whether the id's shard runs on this broker.
+    func isHere(_ id: String) -> Bool { driver(for: id) != nil }
+
+    private func driver(for id: String) -> Driver? {
+        state.withLock { state in
+            if state.partitionCount == 0 { return nil }
+            return state.drivers[
+                PartitionIndex(coordinating: id, of: state.partitionCount).rawValue]
         }
-        guard let driver = driver(ofPartition: partition.partition) else {
-            throw Refusal(.notCoordinator, "'\(id)' is coordinated by another broker")
-        }
-        return driver
+    }
+
+    private func absence(of id: String) -> Refusal {
+        partition(of: id, in: view.now.image) == nil
+            ? Refusal(.coordinatorNotAvailable, "\(topic.name) does not exist yet")
+            : Refusal(.notCoordinator, "'\(id)' is coordinated by another broker")
     }
 }
 
@@ -153,12 +162,8 @@ extension ShardSet where Shard: ~Copyable {
         _ id: String, version: Int16, client: ShardClient, _ step: @escaping Driver.Step,
         answer: @escaping @Sendable (Result<Answer, Refusal>) -> Void
     ) {
-        do throws(Refusal) {
-            let driver = try driver(of: id)
-            driver.submit(version: version, client: client, step: step) { answer($0.content()) }
-        } catch {
-            answer(.failure(error))
-        }
+        guard let driver = driver(for: id) else { return answer(.failure(absence(of: id))) }
+        driver.submit(version: version, client: client, step: step) { answer($0.content()) }
     }
 
     /// Takes a step in every shard of this broker. `answer` gets all answers at once.

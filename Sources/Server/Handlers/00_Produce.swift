@@ -77,7 +77,7 @@ struct ProduceHandler: RequestHandler {
         verifier.verify(question) { [self] codes in
             connection.loop.execute { [self] in
                 var append = append
-                append.proofs = append.proofs.answered(codes, version: call.version)
+                append.proofs.answered(codes, version: call.version)
                 run(&append, call)
                 connection.unmute()
             }
@@ -131,8 +131,7 @@ struct ProduceHandler: RequestHandler {
             let topicID: UUID128
             let partition: Int32
         }
-        // Most requests are of one partition, and pay nothing.
-        if request.topicData.count == 1, request.topicData[0].partitionData.count == 1 {
+        if request.topicData.count == 1, request.topicData[0].partitionData.ascends(by: \.index) {
             return false
         }
         var names: Set<Name> = []

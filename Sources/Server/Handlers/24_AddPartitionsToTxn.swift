@@ -22,13 +22,13 @@ struct AddPartitionsToTxnHandler: RequestHandler {
             request.transactions[index].topics.removeRepeats(\.name, \.partitions)
         }
         if call.version >= 4 { return answerBroker(request.transactions, call) }
-        let image = view.now.image
+        let cluster = view.now
         let topics = request.v3AndBelowTopics
         let partitions = topics.flatMap(\.all)
-        if partitions.contains(where: { image.partition($0) == nil }) {
+        if !topics.allSatisfy({ $0.exists(in: cluster) }) {
             return call.answer(
                 AddPartitionsToTxnResponse(topics) { partition in
-                    let isThere = image.partition(partition) != nil
+                    let isThere = cluster.image.partition(partition) != nil
                     return isThere ? .operationNotAttempted : .unknownTopicOrPartition
                 })
         }
@@ -56,12 +56,12 @@ struct AddPartitionsToTxnHandler: RequestHandler {
             response.resultsByTransaction = results
             call.answer(response)
         }
-        let image = view.now.image
+        let cluster = view.now
         for (index, question) in questions.enumerated() {
             let (id, partitions) = (question.transactionalId, question.topics.flatMap(\.all))
             // A partition that was not heard of here yet would count as deleted when the transaction
             // ends, and get no marker. Its leader, or the client, asks again.
-            if !question.verifyOnly, partitions.contains(where: { image.partition($0) == nil }) {
+            if !question.verifyOnly, !question.topics.allSatisfy({ $0.exists(in: cluster) }) {
                 let codes = partitions.map { _ in ErrorCode.coordinatorNotAvailable }
                 gathered.put(question.result(codes), at: index)
                 continue
@@ -107,6 +107,12 @@ extension AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction {
 extension AddPartitionsToTxnRequest.AddPartitionsToTxnTopic {
     fileprivate var all: [TopicPartition] {
         partitions.map { TopicPartition(topic: name, partition: PartitionIndex($0)) }
+    }
+
+    /// Whether all its partitions do.
+    fileprivate func exists(in cluster: ClusterView) -> Bool {
+        let topic = cluster.image.topic(named: name)
+        return partitions.allSatisfy { topic?.has(PartitionIndex($0)) == true }
     }
 
     /// What is said of its partitions, one by one.

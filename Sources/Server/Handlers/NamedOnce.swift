@@ -27,10 +27,16 @@ extension [String] {
 }
 
 extension Array {
+    /// Whether the partitions' numbers do, strictly. Clients mostly send them so, and then none is named twice.
+    func ascends(by number: (Element) -> Int32) -> Bool {
+        indices.dropFirst().allSatisfy { number(self[$0 - 1]) < number(self[$0]) }
+    }
+
     /// Of topics: leaves each partition where it is named first.
     mutating func removeRepeats(
         _ name: KeyPath<Element, String>, _ partitions: WritableKeyPath<Element, [Int32]>
     ) {
+        if count == 1, self[0][keyPath: partitions].ascends(by: { $0 }) { return }
         var named = NamedOnce<TopicPartition>()
         for index in indices {
             let topic = self[index][keyPath: name]

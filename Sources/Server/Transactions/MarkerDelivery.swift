@@ -9,13 +9,13 @@ typealias TransactionCoordinator = ShardSet<TransactionShard>
 
 /// Brings the markers of transactions to the leaders of their partitions.
 ///
-/// Those for this broker are written at once, on the loop of their shard.
+/// Those for this broker are written at once, by the job of their shard that orders them.
 ///
 /// One request a leader is under way, with whatever came while the last one was: markers of many
 /// transactions travel together. States of a marker in one partition: *waiting* for its leader's last
 /// request to be answered; *sent*; *resting*, after an error or where nobody leads, until it is sent to
 /// the leader of that moment. It ends when it is written, when its partition is no more, and when
-/// another coordinator has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears
+/// its shard is given up or another coordinator has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears
 /// of partitions that are done.
 ///
 /// `@unchecked Sendable`: what changes is touched on the loop of `peers` only.
@@ -24,11 +24,17 @@ final class MarkerDelivery: @unchecked Sendable {
     fileprivate struct Parcel: Sendable {
         let order: MarkerOrder
         let sender: TransactionCoordinator.Driver
+        /// Of the shard that ordered it. The next one sends all markers itself, and numbers its orders anew.
+        let life: Int
         var partitions: [TopicPartition]
         var hasRested = false
 
+        var isStale: Bool { life != sender.life }
+
         func with(_ partitions: [TopicPartition]) -> Parcel {
-            Parcel(order: order, sender: sender, partitions: partitions, hasRested: hasRested)
+            var parcel = self
+            parcel.partitions = partitions
+            return parcel
         }
     }
 
@@ -68,12 +74,9 @@ final class MarkerDelivery: @unchecked Sendable {
         self.log = log
     }
 
-    /// Carries out an order of a shard. From any thread.
+    /// Carries out an order of a shard. From a job of its driver.
     func deliver(_ order: MarkerOrder, for sender: TransactionCoordinator.Driver) {
-        // Not in the middle of the shard's step.
-        sender.loop.execute { [self] in
-            route(Parcel(order: order, sender: sender, partitions: order.partitions))
-        }
+        route(Parcel(order: order, sender: sender, life: sender.life, partitions: order.partitions))
     }
 
     /// Nothing more is sent.
@@ -93,6 +96,7 @@ final class MarkerDelivery: @unchecked Sendable {
         let cluster = view.now
         var byLeader: [BrokerID: [TopicPartition]] = [:]
         var (here, gone): ([TopicPartition], [TopicPartition]) = ([], [])
+        here.reserveCapacity(parcel.partitions.count)
         var topic: TopicImage?
         for partition in parcel.partitions {
             if topic?.name != partition.topic {
@@ -108,10 +112,7 @@ final class MarkerDelivery: @unchecked Sendable {
         if !byLeader.isEmpty { loop.enter { [self, byLeader] in send(parcel, byLeader) } }
         if here.isEmpty { return }
         let local = parcel.with(here)
-        writer.write(local.appended, to: here) { [self] codes in
-            // The answer may come in the middle of another shard's step.
-            local.sender.loop.execute { [self] in conclude(local, codes) }
-        }
+        writer.write(local.appended, to: here) { [self] in conclude(local, $0) }
     }
 
     private func send(_ parcel: Parcel, _ byLeader: [BrokerID: [TopicPartition]]) {
@@ -165,10 +166,11 @@ final class MarkerDelivery: @unchecked Sendable {
         sendWaiting(to: leader)
     }
 
-    /// From any loop.
+    /// From any thread.
     ///
     /// - Parameter codes: of the parcel's partitions, in their order.
     private func conclude(_ parcel: Parcel, _ codes: [ErrorCode]) {
+        if codes.allSatisfy({ $0 == .noError }) { return report(parcel.partitions, parcel) }
         var (done, again): ([TopicPartition], [TopicPartition]) = ([], [])
         for (partition, code) in zip(parcel.partitions, codes) {
             switch MarkerFate(code) {
@@ -187,7 +189,7 @@ final class MarkerDelivery: @unchecked Sendable {
 
     private func report(_ partitions: [TopicPartition], _ parcel: Parcel) {
         let order = parcel.order
-        parcel.sender.perform {
+        parcel.sender.perform(in: parcel.life) {
             $0.markersWritten(partitions, by: order.number, of: order.transactionalID, at: $1)
         }
     }
@@ -195,8 +197,7 @@ final class MarkerDelivery: @unchecked Sendable {
     // MARK: Resting
 
     private func rest(_ parcel: Parcel) {
-        // The next coordinator sends them all.
-        if isStopped || parcel.sender.partition.leaderEpoch != parcel.sender.epoch { return }
+        if isStopped || parcel.isStale { return }
         if resting.isEmpty, !parcel.hasRested { pause = Self.pauses.lowerBound }
         var parcel = parcel
         parcel.hasRested = true
@@ -207,7 +208,7 @@ final class MarkerDelivery: @unchecked Sendable {
             pause = min(2 * pause, Self.pauses.upperBound)
             let rested = resting
             resting = []
-            for parcel in rested { route(parcel) }
+            for parcel in rested where !parcel.isStale { route(parcel) }
         }
     }
 }
@@ -226,14 +227,10 @@ extension MarkerDelivery.Parcel {
         marker.transactionResult = order.outcome == .commit
         marker.coordinatorEpoch = sender.epoch.rawValue
         marker.transactionVersion = Int8(clamping: order.transactionVersion)
-        for partition in partitions {
-            if marker.topics.last?.name != partition.topic {
-                var topic = WriteTxnMarkersRequest.WritableTxnMarkerTopic()
-                topic.name = partition.topic
-                marker.topics.append(topic)
-            }
-            marker.topics[marker.topics.count - 1].partitionIndexes.append(
-                partition.partition.rawValue)
+        marker.topics = partitions.byTopic.map { run in
+            var topic = WriteTxnMarkersRequest.WritableTxnMarkerTopic()
+            (topic.name, topic.partitionIndexes) = run
+            return topic
         }
         return marker
     }

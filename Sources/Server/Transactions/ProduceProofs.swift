@@ -5,9 +5,14 @@ internal import ApusWireProtocol
 
 /// Why the partitions of one transactional produce request may take its batches, or why not.
 struct ProduceProofs: Sendable {
-    /// As far as they are known. A partition that is missing has a batch that cannot be read, or is not
+    /// Where a batch stands in its request: the number of its topic, and its number there.
+    typealias Place = (topic: Int, part: Int)
+
+    /// By place; empty without a transactional id. nil where a batch cannot be read, or its partition is not
     /// led here: it is refused for that.
-    private var known: [TopicPartition: Result<TransactionProof, Refusal>] = [:]
+    private var known: [[Result<TransactionProof, Refusal>?]] = []
+    /// Of the question's partitions.
+    private var askedPlaces: [Place] = []
     /// The client leaves it to the brokers to add partitions to its transaction.
     private let adds: Bool
     /// What the coordinator has to be asked; nil where nothing.
@@ -24,54 +29,56 @@ struct ProduceProofs: Sendable {
         var asked: [TopicPartition] = []
         for topic in request.topicData {
             let name = version >= 13 ? cluster.image.topic(topic.topicId)?.name : topic.name
-            for data in topic.partitionData {
-                guard let name, let header = data.transactionalHeader,
-                    let partition = try? cluster.partition(name, data.index)
-                else { continue }
+            let replicas = name.map(cluster.partitions) ?? []
+            let proofs = topic.partitionData.enumerated().map {
+                part, data -> Result<TransactionProof, Refusal>? in
+                guard replicas.indices.contains(Int(data.index)),
+                    let partition = replicas[Int(data.index)], partition.isLeading,
+                    case .bytes(let bytes) = data.records,
+                    let header = RecordBatchHeader(transactional: bytes)
+                else { return nil }
                 let found = TransactionalWriter(header)
                 // A request has one producer; batches of another find no proof.
-                if found != writer ?? found {
-                    known[partition.id] = .success(.open)
-                    continue
-                }
+                if found != writer ?? found { return .success(.open) }
                 writer = found
                 guard adds || cluster.settings.verifiesTransactions else {
-                    known[partition.id] = .success(.unneeded)
-                    continue
+                    return .success(.unneeded)
                 }
                 let proof = Result { () throws(Refusal) in
                     try partition.proofNeeded(by: found, sequence: header.baseSequence)
                 }
-                known[partition.id] = proof
-                if case .success(.verified) = proof { asked.append(partition.id) }
+                if case .success(.verified) = proof {
+                    asked.append(partition.id)
+                    askedPlaces.append((known.count, part))
+                }
+                return proof
             }
+            known.append(proofs)
         }
         if let writer, !asked.isEmpty {
-            question = .init(
-                transactionalID: id, writer: writer, partitions: asked.sorted(), adds: adds)
+            question = .init(transactionalID: id, writer: writer, partitions: asked, adds: adds)
         }
     }
 
-    /// With what the coordinator says of the question's partitions.
-    func answered(_ codes: [ErrorCode], version: Int16) -> ProduceProofs {
-        var next = self
-        for (partition, code) in zip(question?.partitions ?? [], codes) where code != .noError {
-            next.known[partition] = .failure(
+    /// Takes in what the coordinator says of the question's partitions.
+    mutating func answered(_ codes: [ErrorCode], version: Int16) {
+        guard let question = question.take() else { return }
+        for (index, code) in zip(askedPlaces.indices, codes) where code != .noError {
+            let (place, partition) = (askedPlaces[index], question.partitions[index])
+            known[place.topic][place.part] = .failure(
                 Refusal(
                     code.ofProduce(version),
                     "the coordinator does not confirm the transaction in \(partition): \(code)"))
         }
-        next.question = nil
-        return next
     }
 
-    /// What the partition's batch is appended with.
-    func write(
-        _ header: RecordBatchHeader, to partition: TopicPartition
-    ) throws(Refusal) -> TransactionalWrite {
-        guard let proof = known[partition] else {
+    /// What a batch is appended with.
+    ///
+    /// - Precondition: the request has a transactional id, and a batch at that place.
+    func write(_ header: RecordBatchHeader, at place: Place) throws(Refusal) -> TransactionalWrite {
+        guard let proof = known[place.topic][place.part] else {
             // It came here since: the client asks again, and then its coordinator is asked, too.
-            throw Refusal(.notLeaderOrFollower, "\(partition) was not led here a moment ago")
+            throw Refusal(.notLeaderOrFollower, "the partition was not led here a moment ago")
         }
         return TransactionalWrite(
             by: TransactionalWriter(header), try proof.get(),
@@ -79,13 +86,12 @@ struct ProduceProofs: Sendable {
     }
 }
 
-extension ProduceRequest.PartitionProduceData {
-    /// The header of a transactional batch; nil for any other, and for what is none.
-    fileprivate var transactionalHeader: RecordBatchHeader? {
-        guard case .bytes(let bytes) = records, let batch = try? RecordBatch(atFrontOf: bytes),
-            batch.header.attributes.isTransactional
+extension RecordBatchHeader {
+    /// nil unless the bytes begin with the header of a transactional batch.
+    init?(transactional bytes: Bytes) {
+        guard let header = try? RecordBatchHeader(reading: bytes), header.attributes.isTransactional
         else { return nil }
-        return batch.header
+        self = header
     }
 }
 

@@ -37,13 +37,8 @@ struct TransactionVerifier: Sendable {
 
     /// Calls `answer` once, from any thread, with a code for each partition in their order.
     func verify(_ question: Question, _ answer: @escaping Answer) {
-        if coordinator(of: question) == own { return askHere(question, answer) }
+        if transactions.isHere(question.transactionalID) { return askHere(question, answer) }
         ask(question, retries: question.adds ? Self.retries : 0, answer)
-    }
-
-    private func coordinator(of question: Question) -> BrokerID? {
-        let cluster = view.now
-        return transactions.coordinator(of: question.transactionalID, in: cluster.image)
     }
 
     private func ask(_ question: Question, retries: Int, _ answer: @escaping Answer) {
@@ -60,7 +55,7 @@ struct TransactionVerifier: Sendable {
     }
 
     private func askOnce(_ question: Question, _ answer: @escaping Answer) {
-        let coordinator = coordinator(of: question)
+        let coordinator = transactions.coordinator(of: question.transactionalID, in: view.now.image)
         if coordinator == own { return askHere(question, answer) }
         guard let coordinator, coordinator != .none else {
             return answer(question.all(.coordinatorNotAvailable))
@@ -114,14 +109,10 @@ extension AddPartitionsToTxnRequest {
         transaction.producerId = question.writer.id.rawValue
         transaction.producerEpoch = question.writer.epoch.rawValue
         transaction.verifyOnly = !question.adds
-        for partition in question.partitions {
-            if transaction.topics.last?.name != partition.topic {
-                var topic = AddPartitionsToTxnTopic()
-                topic.name = partition.topic
-                transaction.topics.append(topic)
-            }
-            transaction.topics[transaction.topics.count - 1].partitions.append(
-                partition.partition.rawValue)
+        transaction.topics = question.partitions.byTopic.map { run in
+            var topic = AddPartitionsToTxnTopic()
+            (topic.name, topic.partitions) = run
+            return topic
         }
         transactions = [transaction]
     }

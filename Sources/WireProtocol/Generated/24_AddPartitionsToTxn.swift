@@ -24,14 +24,14 @@ package struct AddPartitionsToTxnRequest: RequestMessage {
         try reader.check(version, in: Self.versions)
         let compact = version >= 3
         if version >= 4 {
-            transactions = try reader.readArray(
+            transactions = try reader.readHotArray(
                 of: AddPartitionsToTxnTransaction.self, compact: true, version: version)
         }
         if version <= 3 {
             v3AndBelowTransactionalId = try reader.readString(compact: compact)
             v3AndBelowProducerId = try reader.readInt64()
             v3AndBelowProducerEpoch = try reader.readInt16()
-            v3AndBelowTopics = try reader.readArray(
+            v3AndBelowTopics = try reader.readHotArray(
                 of: AddPartitionsToTxnTopic.self, compact: compact, version: version)
         }
         if version >= 3 {
@@ -42,13 +42,13 @@ package struct AddPartitionsToTxnRequest: RequestMessage {
     package func encode(into writer: inout ByteWriter, version: Int16) {
         let compact = version >= 3
         if version >= 4 {
-            writer.write(array: transactions, compact: true, version: version)
+            writer.write(hotArray: transactions, compact: true, version: version)
         }
         if version <= 3 {
             writer.write(string: v3AndBelowTransactionalId, compact: compact)
             writer.write(v3AndBelowProducerId)
             writer.write(v3AndBelowProducerEpoch)
-            writer.write(array: v3AndBelowTopics, compact: compact, version: version)
+            writer.write(hotArray: v3AndBelowTopics, compact: compact, version: version)
         }
         if version >= 3 {
             writer.write(taggedFields: unknownTaggedFields)
@@ -70,7 +70,7 @@ package struct AddPartitionsToTxnRequest: RequestMessage {
             producerId = try reader.readInt64()
             producerEpoch = try reader.readInt16()
             verifyOnly = try reader.readBool()
-            topics = try reader.readArray(
+            topics = try reader.readHotArray(
                 of: AddPartitionsToTxnTopic.self, compact: true, version: version)
             unknownTaggedFields = try reader.readTaggedFields()
         }
@@ -80,7 +80,7 @@ package struct AddPartitionsToTxnRequest: RequestMessage {
             writer.write(producerId)
             writer.write(producerEpoch)
             writer.write(verifyOnly)
-            writer.write(array: topics, compact: true, version: version)
+            writer.write(hotArray: topics, compact: true, version: version)
             writer.write(taggedFields: unknownTaggedFields)
         }
     }
@@ -132,11 +132,11 @@ package struct AddPartitionsToTxnResponse: ResponseMessage {
         throttleTimeMs = try reader.readInt32()
         if version >= 4 {
             errorCode = try reader.readInt16()
-            resultsByTransaction = try reader.readArray(
+            resultsByTransaction = try reader.readHotArray(
                 of: AddPartitionsToTxnResult.self, compact: true, version: version)
         }
         if version <= 3 {
-            resultsByTopicV3AndBelow = try reader.readArray(
+            resultsByTopicV3AndBelow = try reader.readHotArray(
                 of: AddPartitionsToTxnTopicResult.self, compact: compact, version: version)
         }
         if version >= 3 {
@@ -149,10 +149,10 @@ package struct AddPartitionsToTxnResponse: ResponseMessage {
         writer.write(throttleTimeMs)
         if version >= 4 {
             writer.write(errorCode)
-            writer.write(array: resultsByTransaction, compact: true, version: version)
+            writer.write(hotArray: resultsByTransaction, compact: true, version: version)
         }
         if version <= 3 {
-            writer.write(array: resultsByTopicV3AndBelow, compact: compact, version: version)
+            writer.write(hotArray: resultsByTopicV3AndBelow, compact: compact, version: version)
         }
         if version >= 3 {
             writer.write(taggedFields: unknownTaggedFields)
@@ -184,14 +184,14 @@ package struct AddPartitionsToTxnResponse: ResponseMessage {
 
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             transactionalId = try reader.readString(compact: true)
-            topicResults = try reader.readArray(
+            topicResults = try reader.readHotArray(
                 of: AddPartitionsToTxnTopicResult.self, compact: true, version: version)
             unknownTaggedFields = try reader.readTaggedFields()
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(string: transactionalId, compact: true)
-            writer.write(array: topicResults, compact: true, version: version)
+            writer.write(hotArray: topicResults, compact: true, version: version)
             writer.write(taggedFields: unknownTaggedFields)
         }
 
@@ -212,7 +212,7 @@ package struct AddPartitionsToTxnResponse: ResponseMessage {
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             let compact = version >= 3
             name = try reader.readString(compact: compact)
-            resultsByPartition = try reader.readArray(
+            resultsByPartition = try reader.readHotArray(
                 of: AddPartitionsToTxnPartitionResult.self, compact: compact, version: version)
             if version >= 3 {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -222,7 +222,7 @@ package struct AddPartitionsToTxnResponse: ResponseMessage {
         package func encode(into writer: inout ByteWriter, version: Int16) {
             let compact = version >= 3
             writer.write(string: name, compact: compact)
-            writer.write(array: resultsByPartition, compact: compact, version: version)
+            writer.write(hotArray: resultsByPartition, compact: compact, version: version)
             if version >= 3 {
                 writer.write(taggedFields: unknownTaggedFields)
             }

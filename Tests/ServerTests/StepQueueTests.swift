@@ -1,0 +1,99 @@
+import ApusNetworking
+import ApusPrimitives
+import Synchronization
+import Testing
+
+@testable import ApusServer
+
+@Suite("The queue of a shard's steps")
+final class StepQueueTests: Sendable {
+    private let group: EventLoopGroup
+    private let queue: StepQueue
+    private let notes = Mutex<[String]>([])
+
+    private var home: any EventLoop { group.loops[0] }
+    private var other: any EventLoop { group.loops[1] }
+
+    init() throws {
+        group = try EventLoopGroup(count: 2, name: "steps", world: .posix(log: CollectedLog()))
+        queue = StepQueue(home: group.loops[0], among: group.loops, clock: PosixClock())
+    }
+
+    private func note(_ text: String) { notes.withLock { $0.append(text) } }
+
+    /// Ends the loops.
+    private func expect(_ expected: [String]) throws {
+        defer { group.shutdown(drainMilliseconds: 0) }
+        try eventually { notes.withLock { $0.count } >= expected.count }
+        #expect(notes.withLock { $0 } == expected)
+    }
+
+    @Test("a job runs at once on the loop that brings it, and one that it brings runs after it")
+    func atOnce() throws {
+        other.execute { [self] in
+            queue.run { [self] in
+                queue.run { [self] in note("inner") }
+                note("outer, here: \(other.isCurrent)")
+            }
+            note("returned")
+        }
+        try expect(["outer, here: true", "inner", "returned"])
+    }
+
+    @Test("a thread that is no event loop runs no job")
+    func elsewhere() throws {
+        queue.run { [self] in note("at home: \(home.isCurrent)") }
+        try expect(["at home: true"])
+    }
+
+    @Test("jobs of several threads do not overlap, and those of each keep their order")
+    func contention() throws {
+        let count = 20_000
+        let isRunning = Mutex(false)
+        let next = Mutex([0, 0, 0])
+        @Sendable func bring(as source: Int) {
+            for number in 0..<count {
+                queue.run { [self] in
+                    if isRunning.withLock({ exchange(&$0, with: true) }) { note("overlap") }
+                    if next.withLock({ exchange(&$0[source], with: number + 1) }) != number {
+                        note("overtaken")
+                    }
+                    if number == count - 1 { note("done") }
+                    isRunning.withLock { $0 = false }
+                }
+            }
+        }
+        home.execute { bring(as: 0) }
+        other.execute { bring(as: 1) }
+        bring(as: 2)
+        try expect(["done", "done", "done"])
+    }
+
+    @Test("jobs without end keep neither loop from its other work")
+    func endless() throws {
+        let isOver = Atomic(false)
+        defer { isOver.store(true, ordering: .relaxed) }
+        @Sendable func again() { if !isOver.load(ordering: .relaxed) { queue.run(again) } }
+        other.execute { [self] in
+            again()
+            note("other")
+            home.execute { [self] in note("home") }
+        }
+        try expect(["other", "home"])
+    }
+
+    @Test("an alarm that is cancelled while it waits for the queue does not run")
+    func cancelled() throws {
+        other.execute { [self] in
+            queue.run { [self] in
+                let alarm = queue.schedule(at: queue.now) { [self] in note("cancelled") }
+                let (time, wake) = (queue.now, WakeUp())
+                queue.schedule(at: time) { [self] in note("kept") }
+                home.execute { [self] in _ = home.schedule(at: time) { wake.wake() } }
+                wake.sleep()
+                queue.cancel(alarm)
+            }
+        }
+        try expect(["kept"])
+    }
+}
