@@ -26,7 +26,7 @@ final class StepQueue: Sendable {
         fileprivate var token: TimerToken?
     }
 
-    /// A bare closure would be wrapped anew on its way into a generic queue, and again on its way out.
+    /// A bare closure would be wrapped anew on its way into generic code, and again on its way out.
     private struct Waiting { let job: Job }
 
     private struct State {
@@ -88,19 +88,19 @@ final class StepQueue: Sendable {
     private func work(from first: Job) {
         first()
         var end: MonotonicTime?
-        while let job = next() {
+        while let waiting = next() {
             let now = clock.monotonic()
-            if let end, now >= end { return home.execute { [self] in work(from: job) } }
+            if let end, now >= end { return home.execute { [self] in work(from: waiting.job) } }
             end = end ?? now.adding(milliseconds: Self.milliseconds)
-            job()
+            waiting.job()
         }
     }
 
     /// Frees the queue where nothing waits.
-    private func next() -> Job? {
+    private func next() -> Waiting? {
         state.withLock { state in
             state.isTaken = !state.waiting.isEmpty
-            return state.waiting.popFirst()?.job
+            return state.waiting.popFirst()
         }
     }
 }
