@@ -23,7 +23,7 @@ struct CostsScenario: Scenario {
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
             switch self {
-            case .produce: [11_500, 2.3, 150]
+            case .produce: [11_350, 2.3, 150]
             case .fetch: [23_800, 16.6, 1650]
             case .commit: [75_000, 41, 4900]
             case .transaction: [395_000, 170, 22_000]

@@ -242,6 +242,10 @@ final class Partition: Sendable {
 
     var configuration: TopicConfiguration { state.withLock { $0.configuration } }
 
+    var validationSettings: ProduceValidation.Settings {
+        state.withLock { ProduceValidation.Settings($0.configuration) }
+    }
+
     /// Takes over new settings of the topic, for the log as well.
     func use(_ configuration: TopicConfiguration, broker: BrokerConfiguration) {
         log.configuration = LogConfiguration(configuration, broker: broker)

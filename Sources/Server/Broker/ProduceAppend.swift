@@ -99,7 +99,7 @@ struct ProduceAppend: Sendable {
             throw Refusal(.invalidRecord, "no records for \(partition.id)")
         }
         let validation = ProduceValidation(
-            topic: partition.configuration, version: version, now: now,
+            topic: partition.validationSettings, version: version, now: now,
             isOfTransaction: request.transactionalId != nil)
         guard let batch = try validation.check(bytes, &budget) else { return nil }
         return try partition.append(

@@ -63,7 +63,7 @@ final class ProduceShortcut: Sendable {
             .loop, contentLimit: min(4 * Self.longestBody, handler.contentLimit),
             pool: handler.decompression)
         let validation = ProduceValidation(
-            topic: partition.configuration, version: version, now: now)
+            topic: partition.validationSettings, version: version, now: now)
         guard let batch = try validation.check(request.records, &budget) else { return nil }
         return try partition.append(batch, acks: request.acks, now: now)
     }

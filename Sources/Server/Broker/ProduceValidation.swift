@@ -16,7 +16,28 @@ internal import ApusWireProtocol
 /// With `validate.records=false` records are read only where something else asks for it: a
 /// compacted topic, or another codec. The header's times then count for the topic's limits.
 struct ProduceValidation {
-    let topic: TopicConfiguration
+    /// What is needed of a topic's settings. Unlike all of them, these are copied without counting references.
+    struct Settings {
+        let maxMessageBytes: Int
+        let validatesRecords: Bool
+        let compacts: Bool
+        let timestampType: TopicConfiguration.TimestampType
+        let timestampBeforeMaxMilliseconds: Int64
+        let timestampAfterMaxMilliseconds: Int64
+        let compression: TopicConfiguration.Compression
+
+        init(_ topic: borrowing TopicConfiguration) {
+            maxMessageBytes = topic.maxMessageBytes
+            validatesRecords = topic.validatesRecords
+            compacts = topic.compacts
+            timestampType = topic.timestampType
+            timestampBeforeMaxMilliseconds = topic.timestampBeforeMaxMilliseconds
+            timestampAfterMaxMilliseconds = topic.timestampAfterMaxMilliseconds
+            compression = topic.compression
+        }
+    }
+
+    let topic: Settings
     let version: Int16
     let now: Timestamp
     /// Whether the request names a transactional id.
