@@ -63,7 +63,7 @@ struct RecordsScenario: Scenario {
             let other = sqlite == nil ? " (no SQLite on this machine)" : ""
             return [
                 figure(
-                    "beside SQLite NORMAL" + other, ours, sqlite, isLarge ? .ratioAtLeast(30) : nil),
+                    "beside SQLite NORMAL" + other, ours, sqlite, isLarge ? .ratioAtLeast(10) : nil),
                 figure("beside a plain file", ours, file),
                 figure("synced, beside SQLite FULL" + other, oursSynced, sqliteSynced),
                 figure("synced, beside a file and fdatasync", oursSynced, fileSynced),

@@ -22,7 +22,7 @@ struct ProduceScenario: Scenario {
             figures.append(
                 Figure(
                     what: "batches of \(size >> 10) KiB", unit: "CPU s/GB", ours: ours,
-                    limit: limit, budget: .ratioAtMost(1.3)))
+                    limit: limit, budget: .ratioAtMost(1.25)))
         }
         return figures
     }

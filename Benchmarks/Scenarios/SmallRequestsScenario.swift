@@ -24,7 +24,7 @@ struct SmallRequestsScenario: Scenario {
         return [
             Figure(
                 what: "requests a second of CPU", unit: "1/CPU s", ours: ours, limit: limit,
-                budget: .atLeast(150_000)),
+                budget: .atLeast(600_000)),
             Figure(what: "requests a second, by the clock", unit: "1/s", ours: wall),
         ]
     }

@@ -41,7 +41,7 @@ struct StartupScenario: Scenario {
                 what: "empty directory", unit: "ms", ours: empty, limit: bare, budget: .atMost(8)),
             Figure(
                 what: "\(Self.partitions) partitions after a clean stop", unit: "ms",
-                ours: try restarting(bench, frame), limit: bare, budget: .atMost(100)),
+                ours: try restarting(bench, frame), limit: bare, budget: .atMost(30)),
         ]
     }
 
