@@ -82,6 +82,33 @@ final class StepQueueTests: Sendable {
         try expect(["other", "home"])
     }
 
+    private final class Handler: ConnectionHandler {
+        let body: (Bytes, any Connection) -> Void
+
+        init(_ body: @escaping (Bytes, any Connection) -> Void) { self.body = body }
+        func received(frame: Bytes, on connection: any Connection) { body(frame, connection) }
+        func closed(_: any Connection, reason _: String) {}
+    }
+
+    @Test("a connection is not read while its job waits")
+    func muted() throws {
+        let (network, wake) = (try group.companion("clients"), WakeUp())
+        defer { network.shutdown(drainMilliseconds: 0) }
+        queue.run { wake.sleep() }
+        let listener = try network.listen(
+            on: Endpoint(host: "127.0.0.1", port: 0), name: "test", options: ListenerOptions()
+        ) { [self] _ in
+            Handler { [self] frame, connection in
+                note("read \(frame[0])")
+                queue.run(for: connection) { [self] in note("ran \(frame[0])") }
+                connection.loop.execute { wake.wake() }
+            }
+        }
+        let client = try TestClient(port: listener.endpoint.port)
+        try client.send(raw: Bytes([0, 0, 0, 1, 1, 0, 0, 0, 1, 2]))
+        try withExtendedLifetime(client) { try expect(["read 1", "ran 1", "read 2", "ran 2"]) }
+    }
+
     @Test("an alarm that is cancelled while it waits for the queue does not run")
     func cancelled() throws {
         other.execute { [self] in

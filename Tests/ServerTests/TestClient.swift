@@ -39,16 +39,26 @@ final class TestClient {
 
     @discardableResult
     func send<Request: RequestMessage>(_ request: Request, version: Int16) throws -> Int32 {
+        let (bytes, correlation) = frame(request, version: version)
+        try send(raw: bytes)
+        return correlation
+    }
+
+    /// The next request, with its length.
+    func frame<Request: RequestMessage>(
+        _ request: Request, version: Int16
+    ) -> (bytes: Bytes, correlation: Int32) {
         let correlation = nextCorrelation
         nextCorrelation += 1
         var writer = ByteWriter()
+        writer.write(0 as Int32)
         RequestHeader(
             apiKey: Request.apiKey, apiVersion: version, correlationId: correlation,
             clientId: "test"
         ).encode(into: &writer)
         request.encode(into: &writer, version: version)
-        try send(frame: writer.finish())
-        return correlation
+        writer.patch(Int32(writer.totalCount - 4), at: 0)
+        return (writer.finish(), correlation)
     }
 
     func receive<Request: RequestMessage>(

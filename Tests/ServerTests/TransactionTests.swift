@@ -126,6 +126,34 @@ struct TransactionTests {
         try eventually { try producer.add("t", [1]) == 0 }
     }
 
+    @Test("the markers of a wide transaction are all written, and other requests come between them")
+    func wide() throws {
+        try fixture.restart(with: few + ["num.network.threads=1"])
+        let client = try fixture.connect()
+        try client.createTopic("wide", partitions: 300)
+        let producer = producer()
+        #expect(try producer.begin() == 0)
+        try eventually { try producer.add("wide", Array(0..<300)) == 0 }
+        #expect(try producer.produce(["last"], to: "wide", 299) == 0)
+        var end = EndTxnRequest()
+        (end.transactionalId, end.committed) = (producer.id, true)
+        (end.producerId, end.producerEpoch) = (producer.producer.id, producer.producer.epoch)
+        var describe = DescribeTransactionsRequest()
+        describe.transactionalIds = [producer.id]
+        // In one piece, so that the second is there when the first has been read.
+        let (first, second) = (client.frame(end, version: 0), client.frame(describe, version: 0))
+        try client.send(raw: Bytes(first.bytes.array + second.bytes.array))
+        _ = try client.receiveFrame()
+        let next = try client.receive(
+            DescribeTransactionsRequest.self, version: 0, correlation: second.correlation)
+        #expect(next.transactionStates.map(\.transactionState) == ["PrepareCommit"])
+        try eventually { try producer.add("t", [0]) == 0 }
+        for partition in 0..<299 as Range<Int32> {
+            #expect(try client.committedValues("wide", partition: partition).end == 1)
+        }
+        #expect(try client.committedValues("wide", partition: 299).values == ["last"])
+    }
+
     @Test("a topic that takes no batch of any size takes the end of a transaction")
     func frozenTopic() throws {
         let producer = producer()

@@ -9,29 +9,41 @@ extension TransactionShard {
         effects.append(.setTimer(.timeouts, at: time))
     }
 
+    /// How many transactions a step aborts. The rest of a round follows at once, in steps of their own.
+    private static let abortLimit = 200
+
     /// Whoever has the producer's epoch is fenced by it.
-    func abortLateTransactions(_ now: ShardTime, _ effects: inout [TransactionEffect]) {
-        let late = ongoing.filter { id in
-            guard let producer = entries[id]?.producer else { return false }
-            let end = producer.start.rawValue.saturating(plus: Int64(producer.timeout))
-            return end < now.wall.rawValue
+    mutating func abortLateTransactions(_ now: ShardTime, _ effects: inout [TransactionEffect]) {
+        func isLate(_ id: String) -> Bool {
+            guard let producer = entries[id]?.producer, case .ongoing = producer.phase else {
+                return false
+            }
+            return producer.start.rawValue.saturating(plus: Int64(producer.timeout))
+                < now.wall.rawValue
         }
-        if let first = late.min(), let timeout = entries[first]?.producer.timeout {
-            let others = late.count > 1 ? ", and so are \(late.count - 1) others" : ""
-            effects.append(
-                .note(
-                    .info,
-                    "the transaction of '\(first)' is aborted: it took more than \(timeout) ms\(others)"
-                ))
+        if lateIDs.isEmpty {
+            let late = ongoing.filter(isLate).sorted()
+            if let first = late.first, let timeout = entries[first]?.producer.timeout {
+                let others = late.count > 1 ? ", and so are \(late.count - 1) others" : ""
+                effects.append(
+                    .note(
+                        .info,
+                        "the transaction of '\(first)' is aborted: it took more than \(timeout) ms\(others)"
+                    ))
+            }
+            lateIDs = late[...]
         }
-        for id in late.sorted() {
+        // One may have ended since the round began.
+        for id in lateIDs.prefix(Self.abortLimit) where isLate(id) {
             guard let producer = entries[id]?.producer else { continue }
             effects.append(
                 append(
                     producer.ending(.abort, fencing: true, at: now.wall), of: id, lastEpoch: .none,
                     .upkeep))
         }
-        scheduleTimeouts(now, &effects)
+        lateIDs = lateIDs.count > Self.abortLimit ? lateIDs.dropFirst(Self.abortLimit) : []
+        if lateIDs.isEmpty { return scheduleTimeouts(now, &effects) }
+        effects.append(.setTimer(.timeouts, at: now.monotonic))
     }
 
     func scheduleExpiry(_ now: ShardTime, _ effects: inout [TransactionEffect]) {

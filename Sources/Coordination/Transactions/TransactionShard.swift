@@ -54,6 +54,8 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     var waiting: [String: [Waiting]] = [:]
     /// The id that a round of expiry has come to; nil between rounds.
     var expiryPosition: String?
+    /// What a round of time-outs has yet to abort; empty between rounds.
+    var lateIDs: ArraySlice<String> = []
     private var lastOrder: UInt64 = 0
     private var isActive = false
     let memory: MemoryAllowance

@@ -128,11 +128,16 @@ extension ShardDriver where Shard: ~Copyable {
 
     /// Takes a step for a request. Of the step's answers one is for the request: `answer` gets it,
     /// or the reason why there is none, on any loop, maybe before this returns.
+    ///
+    /// - Parameter connection: of the request, if there is one.
     func submit(
-        version: Int16, client: ShardClient, step body: @escaping Step,
+        version: Int16, client: ShardClient, on connection: (any Connection)?,
+        step body: @escaping Step,
         answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
     ) {
-        steps.run { [self] in accept(version, client, body, answer) }
+        // Away from its loop the connection is muted already, or the request's first step is over.
+        let held = connection?.loop.isCurrent == true ? connection : nil
+        steps.run(for: held) { [self] in accept(version, client, body, answer) }
     }
 
     /// Takes a step that nobody waits for. Nothing happens where the shard of that `life` is gone.
@@ -419,7 +424,10 @@ extension ShardDriver where Shard: ~Copyable {
 
     private func deliver(_ answers: [Answered], _ orders: [Shard.Order]) {
         for one in answers { waiting.removeValue(forKey: one.ticket)?(.success(one.answer)) }
-        for order in orders { handleOrder(order, self) }
+        // Each in a job of its own: thousands may be due at once.
+        for order in orders {
+            steps.run { [self, life] in if life == self.life { handleOrder(order, self) } }
+        }
     }
 }
 

@@ -154,16 +154,21 @@ extension ShardSet where Shard: ~Copyable {
         _ id: String, for call: Call<Response>, _ step: @escaping Driver.Step,
         answer: @escaping @Sendable (Result<Answer, Refusal>) -> Void
     ) {
-        submit(id, version: call.version, client: call.shardClient, step, answer: answer)
+        submit(
+            id, version: call.version, client: call.shardClient, on: call.connection, step,
+            answer: answer)
     }
 
-    /// As above, for a request without a connection: this broker asks itself.
+    /// As above, also for a request without a connection: this broker asks itself.
     func submit<Answer: Sendable>(
-        _ id: String, version: Int16, client: ShardClient, _ step: @escaping Driver.Step,
+        _ id: String, version: Int16, client: ShardClient, on connection: (any Connection)? = nil,
+        _ step: @escaping Driver.Step,
         answer: @escaping @Sendable (Result<Answer, Refusal>) -> Void
     ) {
         guard let driver = driver(for: id) else { return answer(.failure(absence(of: id))) }
-        driver.submit(version: version, client: client, step: step) { answer($0.content()) }
+        driver.submit(version: version, client: client, on: connection, step: step) {
+            answer($0.content())
+        }
     }
 
     /// Takes a step in every shard of this broker. `answer` gets all answers at once.
@@ -174,7 +179,9 @@ extension ShardSet where Shard: ~Copyable {
         let drivers = state.withLock { $0.inOrder }
         let gathered = Gathered(drivers.count, then: answer)
         for (index, driver) in drivers.enumerated() {
-            driver.submit(version: call.version, client: call.shardClient, step: step) {
+            driver.submit(
+                version: call.version, client: call.shardClient, on: call.connection, step: step
+            ) {
                 gathered.put($0.content(), at: index)
             }
         }

@@ -15,6 +15,9 @@ internal import Synchronization
 /// | jobs that waited have had their time | | the home loop goes on with them in a later turn |
 ///
 /// Invariants: no job runs inside another; jobs run in the order in which they came; no thread waits for a job.
+///
+/// Bound: a connection is not read while a job of it waits. So it has the jobs of one request here at most, and a
+/// heartbeat waits for no more than that of each other connection.
 final class StepQueue: Sendable {
     typealias Job = @Sendable () -> Void
 
@@ -26,8 +29,16 @@ final class StepQueue: Sendable {
         fileprivate var token: TimerToken?
     }
 
-    /// A bare closure would be wrapped anew on its way into generic code, and again on its way out.
-    private struct Waiting { let job: Job }
+    private struct Waiting {
+        let job: Job
+        /// Muted until the job has run.
+        let connection: (any Connection)?
+
+        func run() {
+            job()
+            if let connection { connection.loop.execute { connection.unmute() } }
+        }
+    }
 
     private struct State {
         var isTaken = false
@@ -55,14 +66,21 @@ final class StepQueue: Sendable {
     var now: MonotonicTime { home.now }
 
     /// Runs `job` before this returns, or later. From any thread, and from a job.
-    func run(_ job: @escaping Job) {
+    ///
+    /// - Parameter connection: whose request it is, if the caller is on its loop.
+    func run(for connection: (any Connection)? = nil, _ job: @escaping Job) {
         let isFree = state.withLock { state in
-            if state.isTaken { state.waiting.append(Waiting(job: job)) }
+            if state.isTaken { state.waiting.append(Waiting(job: job, connection: connection)) }
             return !exchange(&state.isTaken, with: true)
         }
-        if !isFree { return }
-        if loops.contains(where: { $0.isCurrent }) { return work(from: job) }
-        home.execute { [self] in work(from: job) }
+        // The job may have run by now, but this loop hears of it only afterwards.
+        guard isFree else {
+            connection?.mute()
+            return
+        }
+        let first = Waiting(job: job, connection: nil)
+        if loops.contains(where: { $0.isCurrent }) { return work(from: first) }
+        home.execute { [self] in work(from: first) }
     }
 
     /// Runs `job` at the time or a little later.
@@ -85,14 +103,14 @@ final class StepQueue: Sendable {
     }
 
     /// - Precondition: the caller has taken the queue.
-    private func work(from first: Job) {
-        first()
+    private func work(from first: Waiting) {
+        first.run()
         var end: MonotonicTime?
         while let waiting = next() {
             let now = clock.monotonic()
-            if let end, now >= end { return home.execute { [self] in work(from: waiting.job) } }
+            if let end, now >= end { return home.execute { [self] in work(from: waiting) } }
             end = end ?? now.adding(milliseconds: Self.milliseconds)
-            waiting.job()
+            waiting.run()
         }
     }
 

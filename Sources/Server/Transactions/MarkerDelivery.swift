@@ -9,7 +9,8 @@ typealias TransactionCoordinator = ShardSet<TransactionShard>
 
 /// Brings the markers of transactions to the leaders of their partitions.
 ///
-/// Those for this broker are written at once, by the job of their shard that orders them.
+/// Those for this broker are written at once, by the job of their shard that orders them. Those of a
+/// wide transaction wait, and are written a slice in each turn of a loop.
 ///
 /// One request a leader is under way, with whatever came while the last one was: markers of many
 /// transactions travel together. States of a marker in one partition: *waiting* for its leader's last
@@ -43,6 +44,8 @@ final class MarkerDelivery: @unchecked Sendable {
     private static let pauses: ClosedRange<Int64> = 10...1000
     /// Transactions in one request.
     private static let parcelLimit = 1_000
+    /// Markers that are written here without a pause: a few milliseconds' work.
+    private static let sliceLimit = 128
 
     private let own: BrokerID
     private let view: CurrentView
@@ -51,6 +54,8 @@ final class MarkerDelivery: @unchecked Sendable {
     private let log: any LogSink
 
     private var waiting: [BrokerID: [Parcel]] = [:]
+    /// Each writes a slice. While there are any, a job of the loop is due that takes the first.
+    private var slices = Queue<() -> Void>()
     private var busy: Set<BrokerID> = []
     private var resting: [Parcel] = [] {
         didSet { restingCount.store(resting.count, ordering: .relaxed) }
@@ -83,6 +88,7 @@ final class MarkerDelivery: @unchecked Sendable {
     func stop() {
         loop.execute { [self] in
             (isStopped, waiting, resting) = (true, [:], [])
+            slices.removeAll()
             if let timer { loop.cancel(timer) }
             timer = nil
             peers.close()
@@ -112,7 +118,30 @@ final class MarkerDelivery: @unchecked Sendable {
         if !byLeader.isEmpty { loop.enter { [self, byLeader] in send(parcel, byLeader) } }
         if here.isEmpty { return }
         let local = parcel.with(here)
+        if here.count > Self.sliceLimit { return loop.execute { [self] in writeInSlices(local) } }
         writer.write(local.appended, to: here) { [self] in conclude(local, $0) }
+    }
+
+    private func writeInSlices(_ parcel: Parcel) {
+        if isStopped { return }
+        if slices.isEmpty { loop.execute { [self] in writeSlice() } }
+        let starts = Array(stride(from: 0, to: parcel.partitions.count, by: Self.sliceLimit))
+        let gathered = Gathered<[ErrorCode]>(starts.count) { [self] in
+            conclude(parcel, Array($0.joined()))
+        }
+        for (index, start) in starts.enumerated() {
+            slices.append { [writer] in
+                if parcel.isStale { return }
+                let partitions = Array(parcel.partitions[start...].prefix(Self.sliceLimit))
+                writer.write(parcel.appended, to: partitions) { gathered.put($0, at: index) }
+            }
+        }
+    }
+
+    private func writeSlice() {
+        let write = slices.popFirst()
+        write?()
+        if !slices.isEmpty { loop.execute { [self] in writeSlice() } }
     }
 
     private func send(_ parcel: Parcel, _ byLeader: [BrokerID: [TopicPartition]]) {

@@ -350,6 +350,16 @@ struct TransactionShardTests {
         #expect(try world.producer() == writer(producer.id, 2))
     }
 
+    @Test("hundreds that take too long together are aborted in one round, each once")
+    func manyTimeouts() throws {
+        let world = TransactionScenario()
+        for id in (0..<450).map({ "many-\($0)" }) {
+            #expect(try world.add([0], by: try world.producer(id, timeout: 1), to: id) == .noError)
+        }
+        world.pass(milliseconds: 10_000)
+        #expect(world.orders.count == 450 && Set(world.orders.map(\.transactionalID)).count == 450)
+    }
+
     @Test("an id that nobody uses is forgotten, one with an open transaction never")
     func expiry() throws {
         let world = TransactionScenario { settings in
