@@ -72,7 +72,9 @@ class Member:
 
     def left(self):
         self._ended()
-        if self.process.returncode != 0:
+        # On a busy machine the signal may come before Python has set its handler.
+        never_began = self.process.returncode == -signal.SIGTERM and not self.is_ready.is_set()
+        if self.process.returncode != 0 and not never_began:
             raise AssertionError(f"a member ended with {self.process.returncode}: {self.errors}")
 
     def _ended(self):

@@ -57,6 +57,25 @@ def add_cases(client):
         second.close()
         require("committed", [[b"kept"]], lambda: committed(context.address, topic))
 
+    @case(f"transactions of {client.name}: one that takes too long is aborted", own_process=True)
+    def timeout(context: Context):
+        settings = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "100"}
+        with context.own_broker(settings) as broker:
+            admin = confluent_admin(broker.address)
+            settle(admin.create_topics([NewTopic("t", 1, 1)]))
+            slow = client(broker.address, "slow", timeout_ms=2000)
+            slow.begin()
+            slow.send("t", 0, b"lost")
+            slow.flush()
+            confluent.Confluent().produce(broker.address, "t", 0, [Record(None, b"after")])
+            # Nobody reads it while the transaction before it is open.
+            require("committed", [[b"after"]], lambda: committed(broker.address, "t"))
+            try:
+                slow.commit()
+                raise ValueError("it is committed all the same")
+            except Fenced:
+                pass
+
     @case(f"transactions of {client.name}: offsets count when they commit")
     def offsets(context: Context):
         topic = new_topic(context)
