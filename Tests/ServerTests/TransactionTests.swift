@@ -69,8 +69,10 @@ struct TransactionTests {
         #expect(syncs == (commit && !flushes ? 0 : 1))
     }
 
-    @Test("offsets that wait for their coordinator are not overtaken by the next request")
-    func offsetsInOrder() throws {
+    @Test(
+        "offsets or records that wait for their coordinator are not overtaken by the next request",
+        arguments: [true, false])
+    func inOrder(offsets: Bool) throws {
         let disk = HeldDisk(holding: "t-0")
         let fixture = try BrokerFixture(few, files: disk)
         let client = try fixture.connect()
@@ -87,8 +89,15 @@ struct TransactionTests {
         var commit = TxnOffsetCommitRequest()
         (commit.transactionalId, commit.groupId) = (producer.id, "g")
         (commit.producerId, commit.producerEpoch) = (producer.producer.id, producer.producer.epoch)
+        let writer = RecordBatchBuilder.Producer(
+            id: ProducerID(producer.producer.id), epoch: ProducerEpoch(producer.producer.epoch),
+            baseSequence: 0)
+        var builder = RecordBatchBuilder(producer: writer, isTransactional: true)
+        builder.append(timestamp: PosixClock().wall(), key: nil, value: Bytes("b"))
+        var produce = produceRequest("u", try builder.build())
+        produce.transactionalId = producer.id
         let start = PosixClock().wall().rawValue
-        _ = try client.send(commit, version: 5)
+        _ = try offsets ? client.send(commit, version: 5) : client.send(produce, version: 12)
         let next = try client.send(produceRequest("u", batch(["x"])), version: 9)
         _ = try client.receiveFrame()
         let answer = try client.receive(ProduceRequest.self, version: 9, correlation: next)

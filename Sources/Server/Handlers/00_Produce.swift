@@ -52,7 +52,10 @@ struct ProduceHandler: RequestHandler {
     }
 
     private func begin(_ append: consuming ProduceAppend, _ call: Call<ProduceResponse>) {
-        if let question = append.proofs.question { return verify(question, append, call) }
+        if let question = append.proofs.question {
+            guard let codes = verify(question, append, call) else { return }
+            append.proofs.answered(codes, version: call.version)
+        }
         run(&append, call)
     }
 
@@ -66,15 +69,15 @@ struct ProduceHandler: RequestHandler {
         }
     }
 
-    /// Asks the coordinator about a transaction that has no records yet in some partition. Later requests
-    /// of the connection wait, as its batches have an order.
+    /// Asks the coordinator about a transaction that has no records yet in some partition. Returns what it
+    /// says at once. With nil the append goes on when it has answered, and later requests of the connection wait,
+    /// as its batches have an order.
     private func verify(
         _ question: TransactionVerifier.Question, _ append: ProduceAppend,
         _ call: Call<ProduceResponse>
-    ) {
+    ) -> [ErrorCode]? {
         let connection = call.connection
-        connection.mute()
-        verifier.verify(question) { [self] codes in
+        let codes = verifier.verifyAtOnce(question) { [self] codes in
             connection.loop.execute { [self] in
                 var append = append
                 append.proofs.answered(codes, version: call.version)
@@ -82,6 +85,8 @@ struct ProduceHandler: RequestHandler {
                 connection.unmute()
             }
         }
+        if codes == nil { connection.mute() }
+        return codes
     }
 
     /// Appends what is left of a request away from the loop.

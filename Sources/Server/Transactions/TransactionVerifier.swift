@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// Asks the coordinator of a transactional id whether its open transaction has partitions of this
 /// broker (KIP-890), before the first records are taken. Clients of the second generation leave it to
@@ -39,6 +40,25 @@ struct TransactionVerifier: Sendable {
     func verify(_ question: Question, _ answer: @escaping Answer) {
         if transactions.isHere(question.transactionalID) { return askHere(question, answer) }
         ask(question, retries: question.adds ? Self.retries : 0, answer)
+    }
+
+    /// As `verify`, but codes that are known before this returns are its result, and `later` is not called.
+    ///
+    /// A coordinator on this broker mostly answers so. The caller then goes on outside of the shard's step, and
+    /// needs no other turn of its loop: librdkafka sends a request for each partition.
+    func verifyAtOnce(_ question: Question, orElse later: @escaping Answer) -> [ErrorCode]? {
+        let meeting = Mutex<(codes: [ErrorCode]?, hasReturned: Bool)>((nil, false))
+        verify(question) { codes in
+            let isLate = meeting.withLock { meeting in
+                meeting.codes = codes
+                return meeting.hasReturned
+            }
+            if isLate { later(codes) }
+        }
+        return meeting.withLock { meeting in
+            meeting.hasReturned = true
+            return meeting.codes
+        }
     }
 
     private func ask(_ question: Question, retries: Int, _ answer: @escaping Answer) {

@@ -17,15 +17,21 @@ class Fenced(Exception):
     """Another producer has the same transactional id now."""
 
 
+def settings(transactional_id, timeout_ms=60_000, **others) -> dict:
+    """Without an id the producer is only idempotent, and has no transactions to begin or end."""
+    if transactional_id is None:
+        return dict(enable_idempotence=True, **others)
+    return dict(transactional_id=transactional_id, transaction_timeout_ms=timeout_ms, **others)
+
+
 class ConfluentTransactions:
     name = "confluent-kafka"
 
-    def __init__(self, address, transactional_id, timeout_ms=60_000):
+    def __init__(self, address, transactional_id, **options):
         self.address = address
-        self.client = confluent.producer(
-            address, transactional_id=transactional_id, transaction_timeout_ms=timeout_ms
-        )
-        self.client.init_transactions(60)
+        self.client = confluent.producer(address, **settings(transactional_id, **options))
+        if transactional_id:
+            self.client.init_transactions(60)
 
     def begin(self):
         self.client.begin_transaction()
@@ -64,11 +70,10 @@ class ConfluentTransactions:
 class KafkaPythonTransactions:
     name = "kafka-python"
 
-    def __init__(self, address, transactional_id, timeout_ms=60_000):
-        self.client = kafka_python.producer(
-            address, transactional_id=transactional_id, transaction_timeout_ms=timeout_ms
-        )
-        self.client.init_transactions()
+    def __init__(self, address, transactional_id, **options):
+        self.client = kafka_python.producer(address, **settings(transactional_id, **options))
+        if transactional_id:
+            self.client.init_transactions()
 
     def begin(self):
         self.client.begin_transaction()
@@ -99,13 +104,11 @@ class KafkaPythonTransactions:
 class AIOKafkaTransactions:
     name = "aiokafka"
 
-    def __init__(self, address, transactional_id, timeout_ms=60_000):
+    def __init__(self, address, transactional_id, **options):
         self.loop = asyncio.new_event_loop()
 
         async def start():
-            client = aio_kafka.producer(
-                address, transactional_id=transactional_id, transaction_timeout_ms=timeout_ms
-            )
+            client = aio_kafka.producer(address, **settings(transactional_id, **options))
             await client.start()
             return client
 
