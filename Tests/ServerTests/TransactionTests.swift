@@ -370,6 +370,35 @@ struct TransactionTests {
             try client.call(list).errorCode == ErrorCode.invalidRegularExpression.rawValue)
     }
 
+    /// The leader that asks may know the topic made anew, and the coordinator would write no marker there.
+    @Test(
+        "a coordinator does not confirm a partition of a transaction while it knows it as deleted")
+    func deletedPartition() throws {
+        let producer = producer()
+        #expect(try producer.begin() == 0 && producer.add("t", [0]) == 0)
+        var topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic()
+        (topic.name, topic.partitions) = ("t", [0])
+        var question = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction()
+        (question.transactionalId, question.topics) = (producer.id, [topic])
+        question.producerId = producer.producer.id
+        question.producerEpoch = producer.producer.epoch
+        question.verifyOnly = true
+        var request = AddPartitionsToTxnRequest()
+        request.transactions = [question]
+        func answer() throws -> ErrorCode? {
+            let result = try client.call(request, version: 4).resultsByTransaction[0]
+            return ErrorCode(
+                rawValue: result.topicResults[0].resultsByPartition[0].partitionErrorCode)
+        }
+        #expect(try answer() == .noError)
+        var deletion = DeleteTopicsRequest()
+        (deletion.topicNames, deletion.timeoutMs) = (["t"], 30_000)
+        #expect(try client.call(deletion, version: 5).responses.map(\.errorCode) == [0])
+        try eventually { try answer() == .coordinatorNotAvailable }
+        try client.createTopic("t")
+        try eventually { try answer() == .noError }
+    }
+
     @Test("a partition that does not exist keeps the others out, too")
     func unknownPartition() throws {
         let producer = producer()

@@ -12,12 +12,14 @@ typealias TransactionCoordinator = ShardSet<TransactionShard>
 /// Those for this broker are written at once, by the job of their shard that orders them. Those of a
 /// wide transaction wait, and are written a slice in each turn of a loop.
 ///
-/// One request a leader is under way, with whatever came while the last one was: markers of many
-/// transactions travel together. States of a marker in one partition: *waiting* for its leader's last
-/// request to be answered; *sent*; *resting*, after an error or where nobody leads, until it is sent to
-/// the leader of that moment. It ends when it is written, when its partition is no more, and when
-/// its shard is given up or another coordinator has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears
-/// of partitions that are done.
+/// One request a leader is under way, with the first of what came while the last one was: markers of many
+/// transactions travel together, and those of a very wide one apart. States of a marker in one partition:
+/// *waiting* for its leader's last request to be answered; *sent*; *resting*, after an error, where nobody
+/// leads, or where its leader has failed to answer, until it is sent to the leader of that moment. It ends
+/// when it is written, when its partition is no more, and when its shard is given up or another coordinator
+/// has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears of partitions that are done.
+///
+/// Invariant: markers wait for a leader only while a request to it is under way.
 ///
 /// `@unchecked Sendable`: what changes is touched on the loop of `peers` only.
 final class MarkerDelivery: @unchecked Sendable {
@@ -37,13 +39,20 @@ final class MarkerDelivery: @unchecked Sendable {
             parcel.partitions = partitions
             return parcel
         }
+
+        /// In order, each with `limit` partitions at most.
+        func pieces(limit: Int) -> [Parcel] {
+            stride(from: 0, to: partitions.count, by: limit).map {
+                with(Array(partitions[$0...].prefix(limit)))
+            }
+        }
     }
 
     /// Of a request, in milliseconds.
     private static let limit: Int64 = 30_000
     private static let pauses: ClosedRange<Int64> = 10...1000
-    /// Transactions in one request.
-    private static let parcelLimit = 1_000
+    /// Markers in one request. Each is three elements at most, and the smallest broker reads 30,000.
+    private static let requestLimit = 2_000
     /// Markers that are written here without a pause: a few milliseconds' work.
     private static let sliceLimit = 128
 
@@ -53,14 +62,14 @@ final class MarkerDelivery: @unchecked Sendable {
     private let peers: PeerDirectory
     private let log: any LogSink
 
-    private var waiting: [BrokerID: [Parcel]] = [:]
-    /// Each writes a slice. While there are any, a job of the loop is due that takes the first.
+    private var waiting: [BrokerID: Queue<Parcel>] = [:]
+    /// Each is the work of one turn. While there are any, a job of the loop is due that takes the first.
     private var slices = Queue<() -> Void>()
     private var busy: Set<BrokerID> = []
-    private var resting: [Parcel] = [] {
+    private var resting = Queue<Parcel>() {
         didSet { restingCount.store(resting.count, ordering: .relaxed) }
     }
-    /// Transactions with markers that nobody took, for whoever asks.
+    /// Transactions with markers that nobody took, for whoever asks. One may count several times.
     let restingCount = Atomic(0)
     private var isStopped = false
     private var timer: TimerToken?
@@ -87,7 +96,7 @@ final class MarkerDelivery: @unchecked Sendable {
     /// Nothing more is sent.
     func stop() {
         loop.execute { [self] in
-            (isStopped, waiting, resting) = (true, [:], [])
+            (isStopped, waiting, resting) = (true, [:], Queue())
             slices.removeAll()
             if let timer { loop.cancel(timer) }
             timer = nil
@@ -123,62 +132,56 @@ final class MarkerDelivery: @unchecked Sendable {
     }
 
     private func writeInSlices(_ parcel: Parcel) {
-        if isStopped { return }
-        if slices.isEmpty { loop.execute { [self] in writeSlice() } }
-        let starts = Array(stride(from: 0, to: parcel.partitions.count, by: Self.sliceLimit))
-        let gathered = Gathered<[ErrorCode]>(starts.count) { [self] in
+        let pieces = parcel.pieces(limit: Self.sliceLimit)
+        let gathered = Gathered<[ErrorCode]>(pieces.count) { [self] in
             conclude(parcel, Array($0.joined()))
         }
-        for (index, start) in starts.enumerated() {
-            slices.append { [writer] in
-                if parcel.isStale { return }
-                let partitions = Array(parcel.partitions[start...].prefix(Self.sliceLimit))
-                writer.write(parcel.appended, to: partitions) { gathered.put($0, at: index) }
+        for (index, piece) in pieces.enumerated() {
+            addSlice { [writer] in
+                if piece.isStale { return }
+                writer.write(piece.appended, to: piece.partitions) { gathered.put($0, at: index) }
             }
         }
     }
 
-    private func writeSlice() {
-        let write = slices.popFirst()
-        write?()
-        if !slices.isEmpty { loop.execute { [self] in writeSlice() } }
+    private func addSlice(_ work: @escaping () -> Void) {
+        if isStopped { return }
+        if slices.isEmpty { loop.execute { [self] in runSlice() } }
+        slices.append(work)
+    }
+
+    private func runSlice() {
+        let work = slices.popFirst()
+        // Before the work, which may add slices.
+        if !slices.isEmpty { loop.execute { [self] in runSlice() } }
+        work?()
     }
 
     private func send(_ parcel: Parcel, _ byLeader: [BrokerID: [TopicPartition]]) {
         for (leader, partitions) in byLeader.sorted(by: { $0.key < $1.key }) {
-            if leader == .none {
-                rest(parcel.with(partitions))
-            } else {
-                waiting[leader, default: []].append(parcel.with(partitions))
-                sendWaiting(to: leader)
+            for piece in parcel.with(partitions).pieces(limit: Self.requestLimit) {
+                waiting[leader, default: Queue()].append(piece)
             }
+            sendWaiting(to: leader)
         }
     }
 
     private func sendWaiting(to leader: BrokerID) {
-        guard !busy.contains(leader), let all = waiting[leader], !all.isEmpty else { return }
-        // An answer names producers only: two transactions of one cannot be told apart in it.
+        if busy.contains(leader) { return }
+        // An answer names producers only: two parcels of one cannot be told apart in it.
         var producers: Set<ProducerID> = []
-        var parcels: [Parcel] = []
-        var later: [Parcel] = []
-        for parcel in all {
-            if parcels.count < Self.parcelLimit, producers.insert(parcel.order.producer.id).inserted
-            {
-                parcels.append(parcel)
-            } else {
-                later.append(parcel)
-            }
+        let parcels =
+            waiting[leader]?.take(limit: Self.requestLimit) {
+                producers.insert($0.order.producer.id).inserted
+            } ?? []
+        if parcels.isEmpty {
+            waiting[leader] = nil
+            return
         }
-        waiting[leader] = later.isEmpty ? nil : later
-        let request = WriteTxnMarkersRequest(parcels.map(\.marker))
-        let sent = parcels
-        if let link = peers.link(to: leader) {
-            busy.insert(leader)
-            link.call(request, within: Self.limit) { [self] result in
-                answered(try? result.get(), by: leader, sent)
-            }
-        } else {
-            for parcel in sent { rest(parcel) }
+        guard let link = peers.link(to: leader) else { return answered(nil, by: leader, parcels) }
+        busy.insert(leader)
+        link.call(WriteTxnMarkersRequest(parcels.map(\.marker)), within: Self.limit) { [self] in
+            answered(try? $0.get(), by: leader, parcels)
         }
     }
 
@@ -186,12 +189,16 @@ final class MarkerDelivery: @unchecked Sendable {
     private func answered(
         _ response: WriteTxnMarkersResponse?, by leader: BrokerID, _ parcels: [Parcel]
     ) {
-        busy.remove(leader)
+        if response == nil, var others = waiting.removeValue(forKey: leader) {
+            // Another broker may lead by now.
+            while let parcel = others.popFirst() { rest(parcel) }
+        }
         let codes = response?.codes ?? [:]
         for parcel in parcels {
             let answers = codes[parcel.order.producer.id]
             conclude(parcel, parcel.partitions.map { answers?[$0] ?? .notLeaderOrFollower })
         }
+        busy.remove(leader)
         sendWaiting(to: leader)
     }
 
@@ -235,10 +242,30 @@ final class MarkerDelivery: @unchecked Sendable {
         timer = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in
             timer = nil
             pause = min(2 * pause, Self.pauses.upperBound)
-            let rested = resting
-            resting = []
-            for parcel in rested where !parcel.isStale { route(parcel) }
+            while !resting.isEmpty {
+                let rested = resting.take(limit: Self.sliceLimit)
+                addSlice { [self] in for parcel in rested where !parcel.isStale { route(parcel) } }
+            }
         }
+    }
+}
+
+extension Queue<MarkerDelivery.Parcel> {
+    /// Takes parcels from the front, as long as they are accepted and have `limit` partitions at most. The first
+    /// may have more. Stale ones are dropped.
+    fileprivate mutating func take(
+        limit: Int, while accepts: (Element) -> Bool = { _ in true }
+    ) -> [Element] {
+        var (taken, count): ([Element], Int) = ([], 0)
+        while let parcel = first {
+            if !parcel.isStale {
+                count += parcel.partitions.count
+                guard taken.isEmpty || count <= limit, accepts(parcel) else { break }
+                taken.append(parcel)
+            }
+            popFirst()
+        }
+        return taken
     }
 }
 

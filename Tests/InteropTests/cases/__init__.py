@@ -20,6 +20,7 @@ MODULES = (
     "bad_input",
     "groups",
     "transactions",
+    "markers",
     "three_brokers",
     "reassignment",
     "shell",
