@@ -8,32 +8,83 @@ import Testing
 
 @Suite("A coordinator's word that a transaction is open")
 struct VerificationTests {
-    private let writer = TransactionalWriter(id: ProducerID(7), epoch: ProducerEpoch(0))
+    private let writer = TransactionalWriter(id: ProducerID(7), epoch: ProducerEpoch(1))
+
+    private func append(_ proof: TransactionProof, to lone: LonePartition) throws -> ErrorCode {
+        var builder = RecordBatchBuilder(
+            producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: 0),
+            isTransactional: true)
+        builder.append(timestamp: PosixClock().wall(), key: nil, value: nil)
+        let write = TransactionalWrite(by: writer, proof)
+        return append(try builder.build(), .within(write), to: lone)
+    }
+
+    private func append(
+        _ batch: Bytes, _ transaction: AppendTerms.Transaction, to lone: LonePartition
+    ) -> ErrorCode {
+        do throws(Refusal) {
+            _ = try lone.partition.append(
+                batch, acks: 1, now: PosixClock().wall(), on: AppendTerms(transaction: transaction))
+            return .noError
+        } catch {
+            return error.code
+        }
+    }
+
+    private func other(_ id: Int64, epoch: Int16) -> TransactionalWriter {
+        TransactionalWriter(id: ProducerID(id), epoch: ProducerEpoch(epoch))
+    }
 
     @Test("counts for nothing once another broker has led: it may have written the marker")
     func leaderReturns() throws {
         let lone = try LonePartition()
-        func append(_ proof: TransactionProof) throws -> ErrorCode {
-            let now = PosixClock().wall()
-            var builder = RecordBatchBuilder(
-                producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: 0),
-                isTransactional: true)
-            builder.append(timestamp: now, key: nil, value: nil)
-            let terms = AppendTerms(transaction: .within(TransactionalWrite(by: writer, proof)))
-            do {
-                _ = try lone.partition.append(try builder.build(), acks: 1, now: now, on: terms)
-                return .noError
-            } catch let refusal as Refusal {
-                return refusal.code
-            }
-        }
         let old = try lone.partition.proofNeeded(by: writer)
         try lone.elect(2, epoch: 6)
         try lone.elect(1, epoch: 7)
-        #expect(try append(old) == .notLeaderOrFollower)
+        #expect(try append(old, to: lone) == .notLeaderOrFollower)
         let new = try lone.partition.proofNeeded(by: writer)
-        #expect(try append(old) == .notLeaderOrFollower)
-        #expect(try append(new) == .noError)
+        #expect(try append(old, to: lone) == .notLeaderOrFollower)
+        #expect(try append(new, to: lone) == .noError)
+    }
+
+    @Test(
+        "counts although somebody came with another epoch meanwhile", arguments: [0, 8] as [Int16])
+    func zombie(epoch: Int16) throws {
+        let lone = try LonePartition()
+        let proof = try lone.partition.proofNeeded(by: writer)
+        _ = try lone.partition.proofNeeded(by: other(7, epoch: epoch))
+        #expect(try append(proof, to: lone) == .noError)
+    }
+
+    @Test(
+        "counts after the marker of the transaction before, and not after that of its own",
+        arguments: [
+            (0, false, .noError), (1, true, .noError), (1, false, .invalidTxnState),
+            (2, true, .invalidProducerEpoch), (2, false, .invalidProducerEpoch),
+        ] as [(Int16, Bool, ErrorCode)])
+    func markers(epoch: Int16, raisesEpoch: Bool, expected: ErrorCode) throws {
+        let lone = try LonePartition()
+        let proof = try lone.partition.proofNeeded(by: writer)
+        let marker = AppendedMarker(
+            writer: other(7, epoch: epoch), isCommit: false, raisesEpoch: raisesEpoch,
+            coordinatorEpoch: 0)
+        let batch = try marker.batch(at: PosixClock().wall())
+        #expect(append(batch, .marker(marker), to: lone) == .noError)
+        #expect(try append(proof, to: lone) == expected)
+    }
+
+    @Test(
+        "is asked for again where invented producers have taken its place, sooner when memory is short",
+        arguments: [false, true])
+    func crowded(isShort: Bool) throws {
+        let lone = try LonePartition()
+        if isShort { lone.partition.context.tokenMemory.take(1 << 30) }
+        let proof = try lone.partition.proofNeeded(by: writer)
+        for id in 0..<(isShort ? 64 : 10_000) as Range<Int64> {
+            _ = try lone.partition.proofNeeded(by: other(100 + id, epoch: 0))
+        }
+        #expect(try append(proof, to: lone) == .notLeaderOrFollower)
+        #expect(try append(try lone.partition.proofNeeded(by: writer), to: lone) == .noError)
     }
 
     @Test("later records do not overtake those that waited for it in the last leader epoch")

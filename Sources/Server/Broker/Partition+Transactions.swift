@@ -42,44 +42,59 @@ struct AppendedMarker: Sendable {
 /// Transactions that are about to begin in a partition: their coordinator is asked, or was asked and has
 /// not been heard of.
 ///
-/// A token is made when the first records come, and taken away by them when they are appended, and by
-/// every marker. So an answer that comes after the transaction has ended opens no other one. A new leader epoch
-/// outdates all tokens, since another leader may have written the marker: their clients try again.
+/// A token is made when the first records of a producer's epoch come. It is taken away by them when they are
+/// appended, and by the marker that ends that epoch's transaction. So an answer that comes after the transaction has
+/// ended opens no other one. A new leader epoch outdates all tokens, since another leader may have written the
+/// marker: their clients try again.
+///
+/// Bound: tokens of records that were refused stay. Beyond `limit` the older half is outdated and forgotten;
+/// beyond `fewCount` already, while the memory of all partitions for them is used up.
 struct Verifications: Sendable {
     private struct Token {
         let number: UInt64
-        let epoch: ProducerEpoch
         /// The lowest sequence number that came and is not in the log.
         var sequence: Int32
     }
-    /// Where there are more, the older half is forgotten: those clients try again.
-    private static let limit = 10_000
+    private static let (fewCount, limit, tokenBytes) = (64, 10_000, 48)
 
-    private var tokens: [ProducerID: Token] = [:]
+    /// Not by the producer's id alone: a zombie would take the token of its successor.
+    private var tokens: [TransactionalWriter: Token] = [:]
     private var last: UInt64 = 0
     private var lastOutdated: UInt64 = 0
+    /// What the table takes of the memory.
+    private(set) var taken = 0
 
     /// That of a request before, if it waits still. nil where that one has earlier records: these must
     /// not overtake them.
-    mutating func token(for writer: TransactionalWriter, sequence: Int32) -> UInt64? {
-        if let known = tokens[writer.id], known.epoch == writer.epoch {
+    mutating func token(
+        for writer: TransactionalWriter, sequence: Int32, _ memory: MemoryAllowance
+    ) -> UInt64? {
+        if let known = tokens[writer] {
             if sequence > known.sequence { return nil }
             if !isOutdated(known.number) {
-                tokens[writer.id]?.sequence = sequence
+                tokens[writer]?.sequence = sequence
                 return known.number
             }
         }
-        if tokens.count >= Self.limit {
-            let middle = tokens.values.map(\.number).sorted()[tokens.count / 2]
-            tokens = tokens.filter { $0.value.number > middle }
-        }
+        if tokens.count >= Self.fewCount { makeRoom(memory) }
         last += 1
-        tokens[writer.id] = Token(number: last, epoch: writer.epoch, sequence: sequence)
+        tokens[writer] = Token(number: last, sequence: sequence)
         return last
     }
 
+    private mutating func makeRoom(_ memory: MemoryAllowance) {
+        if tokens.count >= Self.limit || memory.isUsedUp {
+            let middle = tokens.values.map(\.number).sorted()[tokens.count / 2]
+            tokens = tokens.filter { $0.value.number > middle }
+            lastOutdated = max(lastOutdated, middle)
+        }
+        // A dictionary does not shrink when its tokens are taken away.
+        let bytes = tokens.capacity * Self.tokenBytes
+        memory.take(bytes - exchange(&taken, with: bytes))
+    }
+
     func has(_ number: UInt64, for writer: TransactionalWriter) -> Bool {
-        tokens[writer.id]?.number == number
+        tokens[writer]?.number == number
     }
 
     /// They go on keeping records in their order.
@@ -92,12 +107,13 @@ struct Verifications: Sendable {
         if tokens.isEmpty { return }
         switch transaction {
         case .plain: break
-        case .within(let write): tokens[write.writer.id] = nil
+        case .within(let write): tokens[write.writer] = nil
         case .marker(let marker):
-            guard let token = tokens[marker.writer.id] else { return }
-            // The next transaction of the producer may have begun elsewhere already.
-            if marker.raisesEpoch, token.epoch >= marker.writer.epoch { return }
-            tokens[marker.writer.id] = nil
+            // A marker has the epoch of its transaction, or the next one: a fence does, too.
+            let before = ProducerEpoch(marker.writer.epoch.rawValue &- 1)
+            tokens[TransactionalWriter(id: marker.writer.id, epoch: before)] = nil
+            // Else the producer's next transaction has this epoch, and may have begun elsewhere already.
+            if !marker.raisesEpoch { tokens[marker.writer] = nil }
         }
     }
 }
@@ -115,7 +131,10 @@ extension Partition {
             if known == writer.inTransaction || writer.isFenced(by: known) { return .open }
             // A log that knows the producer looks at the sequence itself.
             let first = known == nil ? max(sequence, 0) : 0
-            guard let token = state.verifications.token(for: writer, sequence: first) else {
+            guard
+                let token = state.verifications.token(
+                    for: writer, sequence: first, context.tokenMemory)
+            else {
                 throw Refusal(
                     .outOfOrderSequenceNumber,
                     "records before sequence number \(sequence) are not in \(id) yet")
@@ -162,7 +181,7 @@ extension Partition {
         // The log has the better word for one that is fenced.
         if known == write.writer.inTransaction || write.writer.isFenced(by: known) { return }
         if case .verified(let token) = write.proof, verifications.isOutdated(token) {
-            throw Refusal(.notLeaderOrFollower, "the leader epoch of \(id) is over")
+            throw Refusal(.notLeaderOrFollower, "\(id) has to ask for the transaction anew")
         }
         guard case .verified(let token) = write.proof, verifications.has(token, for: write.writer)
         else { throw Refusal(.invalidTxnState, "the transaction has ended in \(id)") }

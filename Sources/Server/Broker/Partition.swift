@@ -66,6 +66,8 @@ final class PartitionContext: Sendable {
     let sending = ReplicationThrottle()
     /// Of records from leaders.
     let receiving = ReplicationThrottle()
+    /// For their `Verifications`.
+    let tokenMemory = MemoryAllowance(limit: 4 << 20)
 
     init(
         node: BrokerID, clock: any Clock, maxLag: Int64,
@@ -205,6 +207,8 @@ final class Partition: Sendable {
                 node: context.node, leadership: leadership, role: role, configuration: configuration
             ))
     }
+
+    deinit { context.tokenMemory.take(-state.withLock { $0.verifications.taken }) }
 
     // MARK: Metadata
 

@@ -42,7 +42,7 @@ struct Coordinators: Sendable {
         // Answers to markers wait for followers, and those behind them with them.
         verifier = TransactionVerifier(
             own: configuration.nodeID, view: view, transactions: transactions,
-            peers: peers("transactions"))
+            peers: peers("transactions"), memory: memory?.unverified ?? .max)
     }
 
     /// See `ShardSet.apply`.

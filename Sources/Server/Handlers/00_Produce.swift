@@ -77,7 +77,7 @@ struct ProduceHandler: RequestHandler {
         _ call: Call<ProduceResponse>
     ) -> [ErrorCode]? {
         let connection = call.connection
-        let codes = verifier.verifyAtOnce(question) { [self] codes in
+        let codes = verifier.verifyAtOnce(question, keeping: call.requestBytes) { [self] codes in
             connection.loop.execute { [self] in
                 var append = append
                 append.proofs.answered(codes, version: call.version)

@@ -33,7 +33,7 @@ struct TxnOffsetCommitHandler: RequestHandler {
         let question = TransactionVerifier.Question(
             transactionalID: request.transactionalId, writer: writer, partitions: [id],
             adds: adds)
-        verifier.verify(question) { codes in
+        verifier.verify(question, keeping: call.requestBytes) { codes in
             let code = codes.first ?? .unknownServerError
             if code == .noError { return commit(request, by: writer, proof, call) }
             call.answer(

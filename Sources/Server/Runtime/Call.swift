@@ -80,6 +80,8 @@ package struct Call<Response: ResponseMessage>: Sendable {
     let rules: AnswerRules
     /// nil where the cluster has no quotas.
     var usage: Throttles.Usage?
+    /// About what the request takes of memory, with its frame.
+    var requestBytes = 0
     /// Runs just before the answer leaves, and adds what was not allowed.
     var completion: (@Sendable (inout Response) -> Void)?
 

@@ -14,6 +14,8 @@ package struct MemoryShares: Sendable {
     package let groups: Int
     /// Transactional ids, and the partitions of their transactions.
     let transactions: Int
+    /// Requests that wait for a transaction's coordinator on this broker. Those for other brokers take as much.
+    let unverified: Int
     /// What partitions remember of idempotent producers.
     let producers: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
@@ -28,6 +30,7 @@ package struct MemoryShares: Sendable {
         opened = memory / 16
         groups = memory / 8
         transactions = memory / 8
+        unverified = memory / 16
         producers = memory / 8
         elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
         strangers = min(max(memory >> 20, 128), 4096)

@@ -64,6 +64,7 @@ final class Route: Sendable {
             (reader, head, connection, slot, meter, rules) throws(DecodeError) in
             var usage = rules.throttles?.begin(head)
             defer { usage?.handled() }
+            let elementsLeft = reader.elementsLeft
             // What follows the body is passed over, as Kafka does: librdkafka sends a few bytes
             // too many when it asks for all topics.
             var request = try Handler.Request(from: &reader, version: head.version)
@@ -74,7 +75,8 @@ final class Route: Sendable {
 
             var call = Call<Handler.Request.Response>(
                 head: head, connection: connection, slot: slot ?? connection.reserveReply(),
-                meter: meter, rules: rules, usage: usage)
+                meter: meter, rules: rules, usage: usage,
+                requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
             if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
                 return call.close("\(head.principal) is minutes beyond its producer_byte_rate")
             }

@@ -28,27 +28,58 @@ struct TransactionVerifier: Sendable {
     /// this broker waits itself.
     private static let (retries, pause): (Int, Int64) = (5, 20)
 
-    let own: BrokerID
-    let view: CurrentView
-    let transactions: TransactionCoordinator
-    let peers: PeerDirectory
+    private let own: BrokerID
+    private let view: CurrentView
+    private let transactions: TransactionCoordinator
+    private let peers: PeerDirectory
+    /// For requests that wait. Apart, so that another broker's silence does not stop what is coordinated here.
+    private let memory: (here: MemoryAllowance, elsewhere: MemoryAllowance)
+
+    /// - Parameter memory: bytes, see `MemoryShares.unverified`.
+    init(
+        own: BrokerID, view: CurrentView, transactions: TransactionCoordinator,
+        peers: PeerDirectory, memory: Int
+    ) {
+        self.own = own
+        self.view = view
+        self.transactions = transactions
+        self.peers = peers
+        self.memory = (MemoryAllowance(limit: memory), MemoryAllowance(limit: memory))
+    }
 
     /// Nobody is asked any more.
     func stop() { peers.loop.execute { [peers] in peers.close() } }
 
     /// Calls `answer` once, from any thread, with a code for each partition in their order.
-    func verify(_ question: Question, _ answer: @escaping Answer) {
-        if transactions.isHere(question.transactionalID) { return askHere(question, answer) }
-        ask(question, retries: question.adds ? Self.retries : 0, answer)
+    ///
+    /// - Parameter bytes: what the caller keeps until then. While too much is kept, the answer is
+    ///   COORDINATOR_NOT_AVAILABLE at once.
+    func verify(_ question: Question, keeping bytes: Int, _ answer: @escaping Answer) {
+        // No producer has so long an id, and it would hold up the questions of others on their way.
+        guard question.transactionalID.fitsRecord else {
+            return answer(question.all(.invalidProducerIdMapping))
+        }
+        let isHere = transactions.isHere(question.transactionalID)
+        let memory = isHere ? memory.here : memory.elsewhere
+        if memory.isUsedUp { return answer(question.all(.coordinatorNotAvailable)) }
+        memory.take(bytes)
+        let done: Answer = { codes in
+            memory.take(-bytes)
+            answer(codes)
+        }
+        if isHere { return askHere(question, done) }
+        ask(question, retries: question.adds ? Self.retries : 0, done)
     }
 
     /// As `verify`, but codes that are known before this returns are its result, and `later` is not called.
     ///
     /// A coordinator on this broker mostly answers so. The caller then goes on outside of the shard's step, and
     /// needs no other turn of its loop: librdkafka sends a request for each partition.
-    func verifyAtOnce(_ question: Question, orElse later: @escaping Answer) -> [ErrorCode]? {
+    func verifyAtOnce(_ question: Question, keeping bytes: Int, orElse later: @escaping Answer)
+        -> [ErrorCode]?
+    {
         let meeting = Mutex<(codes: [ErrorCode]?, hasReturned: Bool)>((nil, false))
-        verify(question) { codes in
+        verify(question, keeping: bytes) { codes in
             let isLate = meeting.withLock { meeting in
                 meeting.codes = codes
                 return meeting.hasReturned

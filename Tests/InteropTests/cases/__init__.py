@@ -20,7 +20,7 @@ MODULES = (
     "bad_input",
     "groups",
     "transactions",
-    "markers",
+    "frozen",
     "three_brokers",
     "reassignment",
     "shell",
