@@ -33,6 +33,26 @@ import Testing
         #expect(try log.entries().isEmpty)
     }
 
+    @Test(
+        "the checkpoint does not call more replicated of a log that nobody has claimed than it did")
+    func highWatermarkStays() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            try log.append("a", "b", "c")
+            log.highWatermark = Offset(1)
+            try directory.close()
+        }
+        do {
+            let directory = try LogDirectory.open(scene.path, world: scene.world)
+            #expect(try directory.log(scene.partition)?.logEndOffset == Offset(3))
+            try directory.close()
+        }
+        let (directory, log) = try scene.reopen()
+        #expect(log.restoredHighWatermark == Offset(1))
+        try directory.close()
+    }
+
     @Test("a log whose partition.metadata is gone keeps its records for the topic that adopts it")
     func adopted() throws {
         let scene = try Scene()

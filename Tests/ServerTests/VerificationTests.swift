@@ -2,6 +2,7 @@ import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
+import LogCore
 import Testing
 
 @testable import ApusServer
@@ -10,9 +11,11 @@ import Testing
 struct VerificationTests {
     private let writer = TransactionalWriter(id: ProducerID(7), epoch: ProducerEpoch(1))
 
-    private func append(_ proof: TransactionProof, to lone: LonePartition) throws -> ErrorCode {
+    private func append(_ proof: TransactionProof, to lone: LonePartition, sequence: Int32 = 0)
+        throws -> ErrorCode
+    {
         var builder = RecordBatchBuilder(
-            producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: 0),
+            producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: sequence),
             isTransactional: true)
         builder.append(timestamp: PosixClock().wall(), key: nil, value: nil)
         let write = TransactionalWrite(by: writer, proof)
@@ -29,6 +32,14 @@ struct VerificationTests {
         } catch {
             return error.code
         }
+    }
+
+    private func end(_ lone: LonePartition, epoch: Int16, raisesEpoch: Bool) throws {
+        let marker = AppendedMarker(
+            writer: other(7, epoch: epoch), isCommit: false, raisesEpoch: raisesEpoch,
+            coordinatorEpoch: 0)
+        let batch = try marker.batch(at: PosixClock().wall())
+        #expect(append(batch, .marker(marker), to: lone) == .noError)
     }
 
     private func other(_ id: Int64, epoch: Int16) -> TransactionalWriter {
@@ -65,12 +76,18 @@ struct VerificationTests {
     func markers(epoch: Int16, raisesEpoch: Bool, expected: ErrorCode) throws {
         let lone = try LonePartition()
         let proof = try lone.partition.proofNeeded(by: writer)
-        let marker = AppendedMarker(
-            writer: other(7, epoch: epoch), isCommit: false, raisesEpoch: raisesEpoch,
-            coordinatorEpoch: 0)
-        let batch = try marker.batch(at: PosixClock().wall())
-        #expect(append(batch, .marker(marker), to: lone) == .noError)
+        try end(lone, epoch: epoch, raisesEpoch: raisesEpoch)
         #expect(try append(proof, to: lone) == expected)
+    }
+
+    @Test("is not used up by a late repetition from the transaction before")
+    func duplicate() throws {
+        let lone = try LonePartition()
+        #expect(try append(try lone.partition.proofNeeded(by: writer), to: lone) == .noError)
+        try end(lone, epoch: 1, raisesEpoch: false)
+        let proof = try lone.partition.proofNeeded(by: writer, sequence: 1)
+        #expect(try append(try lone.partition.proofNeeded(by: writer), to: lone) == .noError)
+        #expect(try append(proof, to: lone, sequence: 1) == .noError)
     }
 
     @Test(
@@ -96,5 +113,8 @@ struct VerificationTests {
             try lone.partition.proofNeeded(by: writer, sequence: 1)
         }
         #expect(refusal?.code == .outOfOrderSequenceNumber)
+        // Until the log would have forgotten them.
+        lone.partition.log.configuration.producerExpirationMilliseconds = 0
+        _ = try lone.partition.proofNeeded(by: writer, sequence: 1)
     }
 }

@@ -83,7 +83,8 @@ extension Log {
     }
 
     /// The offset below which records are replicated: retention and the last stable offset stop
-    /// there, and checkpoints record it. nil, where nobody replicates, stands for the log's end.
+    /// there, and checkpoints record it. nil, where nobody replicates, stands for the log's end: so
+    /// that of a replicated log is set before the log is claimed.
     ///
     /// Transactions that were decided above the one restored are known as such when the log is
     /// opened. A truncation lowers it to the log's end, in the checkpoint too.

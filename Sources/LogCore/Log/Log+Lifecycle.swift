@@ -10,9 +10,11 @@ extension Log {
         state.withLock { state in
             if let contents = state.contents {
                 let isWithinSegment = contents.startOffset > contents.segments[0].baseOffset
+                // Until it is claimed, nobody knows whether others have to replicate it.
+                let unset = state.isClaimed ? contents.endOffset : restoredHighWatermark ?? .zero
                 return (
                     contents.recoveryPoint, isWithinSegment ? contents.startOffset : nil,
-                    min(state.highWatermark ?? contents.endOffset, contents.endOffset)
+                    min(state.highWatermark ?? unset, contents.endOffset)
                 )
             }
             var recoveryPoint = plan.flushedUpTo

@@ -101,7 +101,10 @@ extension Partition {
                 return (.failure(error), News())
             }
             let appended = append(batches, acks: acks, now: now, &state)
-            if case .success = appended.0 { state.verifications.note(terms.transaction) }
+            // A repeated batch may be of the transaction before.
+            if case .success(let result) = appended.0, !result.duplicate {
+                state.verifications.note(terms.transaction)
+            }
             return appended
         }
         // Outside the lock: a woken fetch reads this partition again.

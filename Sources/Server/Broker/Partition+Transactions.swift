@@ -52,10 +52,11 @@ struct AppendedMarker: Sendable {
 struct Verifications: Sendable {
     private struct Token {
         let number: UInt64
+        let made: MonotonicTime
         /// The lowest sequence number that came and is not in the log.
         var sequence: Int32
     }
-    private static let (fewCount, limit, tokenBytes) = (64, 10_000, 48)
+    private static let (fewCount, limit, tokenBytes) = (64, 10_000, 56)
 
     /// Not by the producer's id alone: a zombie would take the token of its successor.
     private var tokens: [TransactionalWriter: Token] = [:]
@@ -66,19 +67,25 @@ struct Verifications: Sendable {
 
     /// That of a request before, if it waits still. nil where that one has earlier records: these must
     /// not overtake them.
+    ///
+    /// - Parameter expiration: milliseconds after which the log forgets a producer. The earlier records may
+    ///   have come by another leader, and been forgotten since.
     mutating func token(
-        for writer: TransactionalWriter, sequence: Int32, _ memory: MemoryAllowance
+        for writer: TransactionalWriter, sequence: Int32, _ context: PartitionContext,
+        expiration: @autoclosure () -> Int64
     ) -> UInt64? {
+        let now = context.clock.monotonic()
         if let known = tokens[writer] {
-            if sequence > known.sequence { return nil }
-            if !isOutdated(known.number) {
+            if sequence > known.sequence {
+                if now < known.made.adding(milliseconds: expiration()) { return nil }
+            } else if !isOutdated(known.number) {
                 tokens[writer]?.sequence = sequence
                 return known.number
             }
         }
-        if tokens.count >= Self.fewCount { makeRoom(memory) }
+        if tokens.count >= Self.fewCount { makeRoom(context.tokenMemory) }
         last += 1
-        tokens[writer] = Token(number: last, sequence: sequence)
+        tokens[writer] = Token(number: last, made: now, sequence: sequence)
         return last
     }
 
@@ -131,10 +138,10 @@ extension Partition {
             if known == writer.inTransaction || writer.isFenced(by: known) { return .open }
             // A log that knows the producer looks at the sequence itself.
             let first = known == nil ? max(sequence, 0) : 0
-            guard
-                let token = state.verifications.token(
-                    for: writer, sequence: first, context.tokenMemory)
-            else {
+            let token = state.verifications.token(
+                for: writer, sequence: first, context,
+                expiration: log.configuration.producerExpirationMilliseconds)
+            guard let token else {
                 throw Refusal(
                     .outOfOrderSequenceNumber,
                     "records before sequence number \(sequence) are not in \(id) yet")

@@ -271,7 +271,7 @@ final class PartitionSet: Sendable {
                 let replica = Replica(
                     partition: TopicPartition(topic: topic.name, partition: partition.index),
                     topicID: topic.id, directory: directory, configuration: logConfiguration,
-                    canBeFilled: canBeFilled(partition))
+                    canBeFilled: canBeFilled(partition), hasPeers: partition.replicas.count > 1)
                 missing.append(
                     Missing(
                         replica: replica, image: partition, position: position,

@@ -13,6 +13,8 @@ struct Replica: Sendable {
     /// Another broker leads the partition, and this replica is not in sync: whatever it had, it can be made
     /// anew and filled from there.
     let canBeFilled: Bool
+    /// Other brokers have replicas, too: the end of its log may never have been committed.
+    let hasPeers: Bool
 }
 
 /// Why this broker cannot serve a replica of its own.
@@ -74,8 +76,12 @@ extension Storage {
         of replica: Replica, _ cordoned: [String]
     ) throws(ReplicaProblem) -> Log {
         do throws(LogError) {
-            if let directory = directory(of: replica) {
-                if directory.log(replica.partition)?.topicID == .zero {
+            if let directory = directory(of: replica), let log = directory.log(replica.partition) {
+                // Before compaction and retention may touch it, which need not wait for a leader.
+                if replica.hasPeers, log.highWatermark == nil {
+                    log.highWatermark = log.restoredHighWatermark ?? .zero
+                }
+                if log.topicID == .zero {
                     world.log(
                         .warn,
                         "log \(replica.partition) had no topic id: it is the topic's of its name")

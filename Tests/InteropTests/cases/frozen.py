@@ -1,4 +1,4 @@
-"""Transactions while a broker is frozen: what piles up for it has a bound, and nothing is forgotten."""
+"""While a broker is frozen: what piles up for it has a bound, and nothing is forgotten."""
 
 import signal
 from collections import Counter
@@ -37,6 +37,7 @@ class Scene:
             found = insist(any_node, API("FindCoordinator", 1), {"key": "x", "keyType": 1})
         others = [number for number in (1, 2, 3) if number != found["nodeId"]]
         self.leader_id, self.leader = others[0], cluster.nodes[others[0] - 1]
+        self.other_id, self.other = others[1], cluster.nodes[others[1] - 1]
         self.coordinator = cluster.nodes[found["nodeId"] - 1]
         self.connection = wire.Connection(self.coordinator.address, 60)
 
@@ -121,3 +122,34 @@ def unverified(context: Context):
         assert (taken := scene.leader.resident_bytes()) < memory, f"it takes {taken >> 20} MB"
         scene.coordinator.process.send_signal(signal.SIGCONT)
         insist(leader, produce, request("id", 1))
+
+
+@case("frozen: what a follower missed is not committed by a restart without a leader", 120, True)
+def restart_without_leader(context: Context):
+    """Compaction goes up to the high watermark, and would keep lost records instead of committed ones."""
+    with context.own_cluster(SETTINGS) as cluster:
+        scene = Scene(cluster, partitions=1, replicas=2)
+        first, second = scene.leader, scene.other
+
+        def produce(acks):
+            data = {"name": "t", "partitionData": [{"index": 0, "records": wire.batch([b"x"])}]}
+            with wire.Connection(first.address) as leader:
+                request = {"acks": acks, "timeoutMs": 30_000, "topicData": [data]}
+                insist(leader, API("Produce", 9), request)
+
+        def leader_id():
+            [topic] = scene.ask("Metadata", 9, topics=[{"name": "t"}])["topics"]
+            return topic["partitions"][0]["leaderId"]
+
+        produce(acks=-1)
+        second.process.send_signal(signal.SIGSTOP)
+        produce(acks=1)
+        first.kill()
+        second.process.send_signal(signal.SIGCONT)
+        require("the leader", scene.other_id, leader_id)
+        second.stop()
+        first.start().stop()
+        [checkpoint] = first.directory.rglob("replication-offset-checkpoint")
+        [line] = [line for line in checkpoint.read_text().splitlines() if line.startswith("t 0 ")]
+        assert line in ("t 0 0", "t 0 1"), f"the checkpoint says '{line}', one record is committed"
+        cluster.all_at_once([first, second], lambda node: node.start())
