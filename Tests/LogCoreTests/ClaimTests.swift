@@ -53,6 +53,49 @@ import Testing
         try directory.close()
     }
 
+    @Test(
+        "the checkpoint does not call replicated what takes the place of records that a crash took")
+    func highWatermarkAfterLoss() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            try log.append("a")
+            try log.append("b")
+            log.highWatermark = Offset(2)
+            try directory.writeCheckpoints()
+        }
+        let segment = "00000000000000000000.log"
+        let whole = try scene.content(segment)
+        try scene.write(whole.slice(0..<whole.count / 2), to: segment)
+        do {
+            let (directory, log) = try scene.reopen()
+            try withExtendedLifetime(directory) { _ = try log.append("c") }
+        }
+        let (directory, log) = try scene.reopen()
+        #expect(try log.values() == ["a", "c"] && log.restoredHighWatermark == Offset(1))
+        try directory.close()
+    }
+
+    @Test("a log that moves to another directory has its high watermark there after a crash")
+    func highWatermarkAfterMove() throws {
+        let scene = try Scene()
+        let (directory, log) = try scene.create()
+        let target = scene.path + "-other"
+        log.highWatermark = Offset(1)
+        do {
+            let other = try scene.open(copy: target)
+            let copy = try other.makeCopy(
+                .init(
+                    partition: scene.partition, topicID: log.topicID,
+                    configuration: scene.configuration))
+            for one in [log, copy] { try one.append("a", "b") }
+            _ = try other.adopt(copy, of: log)
+        }
+        let other = try scene.open(copy: target)
+        #expect(other.log(scene.partition)?.restoredHighWatermark == Offset(1))
+        for one in [directory, other] { try one.close() }
+    }
+
     @Test("a log whose partition.metadata is gone keeps its records for the topic that adopts it")
     func adopted() throws {
         let scene = try Scene()

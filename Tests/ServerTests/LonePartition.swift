@@ -34,19 +34,24 @@ final class LonePartition {
 
     deinit { removeTree(directory.path) }
 
-    func elect(_ leader: Int32, epoch: Int32) throws {
-        let topic = try #require(try Self.image(leader: leader, epoch: epoch).topic(named: "t"))
+    /// - Parameter followers: all of them in sync.
+    func elect(_ leader: Int32, epoch: Int32, followers: [Int32] = []) throws {
+        let image = try Self.image(leader: leader, epoch: epoch, followers: followers)
+        let topic = try #require(image.topic(named: "t"))
         partition.use(Partition.Leadership(topic.partitions[0]))
     }
 
-    private static func image(leader: Int32, epoch: Int32) throws -> MetadataImage {
+    private static func image(leader: Int32, epoch: Int32, followers: [Int32] = []) throws
+        -> MetadataImage
+    {
         var topic = TopicRecord()
         (topic.name, topic.topicId) = ("t", TopicID(high: 1, low: 2))
         var partition = PartitionRecord()
         (partition.partitionId, partition.topicId) = (0, topic.topicId)
-        (partition.replicas, partition.isr, partition.leader) = ([leader], [leader], leader)
+        let all = [leader] + followers
+        (partition.replicas, partition.isr, partition.leader) = (all, all, leader)
         (partition.leaderEpoch, partition.partitionEpoch) = (epoch, 0)
-        partition.directories = [UUID128(high: 3, low: 4)]
+        partition.directories = all.map { _ in UUID128(high: 3, low: 4) }
         return try MetadataImage(clusterID: "c").applying(
             [.topic(topic), .partition(partition)], at: .zero, epoch: .zero)
     }

@@ -59,6 +59,7 @@ extension LogDirectory {
             try checkpoints.forget([partition], context)
             try checkpoints.recoveryPoint.set(partition, context) { plan.flushedUpTo }
             try checkpoints.logStart.set(partition, context) { start }
+            try checkpoints.highWatermark.set(partition, context) { plan.highWatermark }
             try checkpoints.cleaner.set(partition, context) { plan.cleanedUpTo }
             try copy.moveAway(to: directory)
             try context.synchronizeNames(in: path)

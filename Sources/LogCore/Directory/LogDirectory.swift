@@ -133,6 +133,7 @@ package final class LogDirectory: Sendable {
         let directory = LogDirectory(
             context: context, checkpoints: checkpoints, logs: logs, lock: lock, report: report)
         if checkpoints.recoveryPoint.wasLost { try directory.replaceLostCheckpoint() }
+        if !isClean { try directory.lowerHighWatermarks() }
         return directory
     }
 
@@ -176,6 +177,15 @@ package final class LogDirectory: Sendable {
             try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
         } catch .io(let error) {
             context.world.log(.warn, "the recovery points of \(path) wait: \(error)")
+        }
+    }
+
+    /// A power cut may have taken records that were replicated. What takes their place is not.
+    private func lowerHighWatermarks() throws(LogError) {
+        do throws(LogError) {
+            try checkpoints.highWatermark.lower(to: gather { $0.highWatermark }, context)
+        } catch .io(let error) {
+            context.world.log(.warn, "the high watermarks of \(path) wait: \(error)")
         }
     }
 

@@ -90,6 +90,17 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
+    /// The same for many partitions, with one write at most.
+    func lower(to ends: [TopicPartition: Offset], _ context: DirectoryContext) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            let lowered = ends.filter { stored.offsets[$0.key] ?? .zero > $0.value }
+            if lowered.isEmpty { return }
+            let offsets = stored.offsets.merging(lowered) { $1 }
+            try write(offsets, context)
+            stored = Stored(offsets: offsets, isLost: false)
+        }
+    }
+
     /// Takes partitions out of the file: what it says was about logs of the same names that are
     /// gone.
     func forget(

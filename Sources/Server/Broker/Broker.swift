@@ -153,7 +153,7 @@ package final class Broker: Sendable {
         BrokerConsole.open(partitions.view, routers[0], member.security, network, world)
 
         housekeeping = Housekeeping(
-            storage: storage, loop: network.loops[0],
+            storage: storage, view: partitions.view, loop: network.loops[0],
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
             publication: publication,
             allOffline: { failed("no log directory can be used any more") })

@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import LogCore
@@ -7,6 +8,7 @@ internal import Synchronization
 /// time, and has what could not be opened tried again.
 final class Housekeeping: Sendable {
     private let storage: Storage
+    private let view: CurrentView
     private let loop: any EventLoop
     private let intervalMilliseconds: Int64
     private let publication: Publication
@@ -18,10 +20,11 @@ final class Housekeeping: Sendable {
 
     /// - Parameter allOffline: called when no log directory can be used any more.
     init(
-        storage: Storage, loop: any EventLoop, intervalMilliseconds: Int64,
+        storage: Storage, view: CurrentView, loop: any EventLoop, intervalMilliseconds: Int64,
         publication: Publication, allOffline: @escaping @Sendable () -> Void
     ) {
         self.storage = storage
+        self.view = view
         self.loop = loop
         self.intervalMilliseconds = intervalMilliseconds
         self.publication = publication
@@ -54,6 +57,9 @@ final class Housekeeping: Sendable {
         _ = loop.schedule(at: loop.now.adding(milliseconds: intervalMilliseconds)) { [self] in
             let accepted = storage.world.background.submit(to: .maintenance) { [self] in
                 if isStopped.load(ordering: .relaxed) { return }
+                for partition in view.now.replicas.partitions.values.joined() {
+                    partition?.leadUnasked()
+                }
                 storage.keepHouse()
                 publication.retry()
                 if storage.directories.allSatisfy(\.isOffline) { allOffline() }

@@ -26,6 +26,10 @@ extension Partition {
             guard whole.isEmpty || before == end else {
                 throw .unexpectedEndOffset(expected: end, actual: before)
             }
+            // Before the records: a new log has no mark, and a power cut may have left one above the end.
+            let stored = log.highWatermark
+            let known = min(stored ?? .zero, before)
+            if known != stored { log.highWatermark = known }
             let isFlushDue =
                 whole.isEmpty ? false : try log.appendAsFollower(whole, flushDuty: .caller)
             let newEnd = try log.logEndOffset
@@ -33,7 +37,7 @@ extension Partition {
             // No loop waits for a disk, and nobody for this.
             if isFlushDue, isTaken { log.commit(upTo: newEnd) { _ in } }
             let mark = min(max(highWatermark, try log.logStartOffset), newEnd)
-            hasNews = mark > log.highWatermark ?? .zero
+            hasNews = mark > known
             log.highWatermark = mark
             if logStart > (try log.logStartOffset), logStart <= newEnd {
                 try log.advanceLogStart(to: logStart)

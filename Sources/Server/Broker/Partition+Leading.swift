@@ -17,10 +17,11 @@ extension Partition {
     private func beginRole(_ state: inout State) throws(LogError) {
         guard state.role == nil, state.isLeading, !state.isBeingCut else { return }
         try log.beginEpoch(state.leadership.epoch)
+        let mark = log.highWatermark ?? log.restoredHighWatermark ?? .zero
         let role = LeaderRole(
             leader: state.node, epoch: state.leadership.epoch,
             assignment: state.leadership.assignment, logEnd: try log.logEndOffset,
-            highWatermark: log.highWatermark ?? log.restoredHighWatermark ?? .zero,
+            highWatermark: max(mark, try log.logStartOffset),
             minimum: state.requiredInSync, maxLag: context.maxLag, at: context.clock.monotonic())
         log.highWatermark = role.highWatermark
         state.role = role
@@ -40,6 +41,13 @@ extension Partition {
                     ?? log.highWatermark ?? log.restoredHighWatermark ?? .zero
             }
         }
+    }
+
+    /// Lets the high watermark go on where no client and no follower has asked in this leader epoch: retention
+    /// and compaction stop there. May open the log, so not for a loop.
+    func leadUnasked() {
+        // Housekeeping says what is wrong with a log.
+        if isLeading, log.highWatermark != nil { _ = try? highWatermark }
     }
 
     /// As `highWatermark`, while this broker leads in the epoch; nil afterwards.

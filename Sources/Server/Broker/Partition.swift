@@ -267,6 +267,12 @@ final class Partition: Sendable {
     func use(_ new: Leadership) {
         let news = state.withLock { state in
             let old = state.leadership
+            // An only replica that nobody has used has no mark: all is committed, and stays so beside others.
+            if old.assignment.replicas.count == 1, new.assignment.replicas.count > 1,
+                log.highWatermark == nil
+            {
+                log.highWatermark = try? log.logEndOffset
+            }
             if new.epoch > old.epoch {
                 state.leadership = new
                 state.role = nil
