@@ -1,5 +1,6 @@
 """Partitions move to other brokers while they are written, and leave room for clients."""
 
+import contextlib
 import sys
 import time
 
@@ -44,9 +45,13 @@ def throttle(admin, rate):
 
 
 def size(node) -> int:
-    """Bytes of the topic's records that a broker has."""
-    logs = (node.directory / "data").glob(f"{TOPIC}-*/*.log")
-    return sum(log.stat().st_size for log in logs if not log.parent.name.endswith("-delete"))
+    """Bytes of the topic's records that a broker has. It may be deleting those that moved away before."""
+    total = 0
+    for index in range(PARTITIONS):
+        with contextlib.suppress(FileNotFoundError):
+            log = node.directory / "data" / f"{TOPIC}-{index}"
+            total += sum(segment.stat().st_size for segment in log.glob("*.log"))
+    return total
 
 
 def move(apus, brokers, newcomer, most) -> float:
