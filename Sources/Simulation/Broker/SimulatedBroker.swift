@@ -235,9 +235,12 @@ package final class SimulatedBroker {
         return Run(disk: disk, background: background, network: network)
     }
 
-    /// A start or a clean stop may not succeed on such a disk.
-    private func mayFail(_ run: Run) -> Bool {
-        trouble.capacity != nil || run.hadFailingSyncs.isSet
+    /// A start or a clean stop may not succeed on such a disk. One that was full may have room again by its end.
+    ///
+    /// - Parameter refusedBefore: writes that had not fitted when it began.
+    private func mayFail(_ run: Run, refusedBefore: Int = 0) -> Bool {
+        trouble.capacity != nil || run.disk.refusedForRoom > refusedBefore
+            || run.hadFailingSyncs.isSet
     }
 
     private func end(_ run: Run, with content: DiskState) {
@@ -285,11 +288,13 @@ package final class SimulatedBroker {
         guard case .up(let run) = state, let broker = run.broker else { return }
         isChanging = true
         judge.brokerStops()
+        let refused = run.disk.refusedForRoom
         let isClean = broker.stop()
         isChanging = false
         if run.disk.isOff { return }
         judge.brokerHasStopped(cleanly: isClean)
-        judge.require(isClean || mayFail(run), "the broker does not stop cleanly")
+        judge.require(
+            isClean || mayFail(run, refusedBefore: refused), "the broker does not stop cleanly")
         run.network.die(isSilent: false)
         end(run, with: run.disk.state.after(.processDeath))
         trace?(.info, "broker stopped")

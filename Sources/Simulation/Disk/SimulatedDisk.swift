@@ -13,6 +13,7 @@ package final class SimulatedDisk: FileSystem {
         var faults = DiskFaults()
         var random: SeededRandom
         var isOff = false
+        var refusedForRoom = 0
         var locks: Set<String> = []
         let defects: DiskDefects
         let clock: SimulatedClock?
@@ -53,6 +54,9 @@ package final class SimulatedDisk: FileSystem {
         get { core.withLock { $0.faults } }
         set { core.withLock { $0.faults = newValue } }
     }
+
+    /// How many writes did not fit into `faults.capacity`.
+    package var refusedForRoom: Int { core.withLock { $0.refusedForRoom } }
 
     /// The power has failed.
     package var isOff: Bool { core.withLock { $0.isOff } }

@@ -105,6 +105,8 @@ extension SimulatedDisk.Core {
         guard let capacity = faults.capacity else { return (count, nil) }
         let growth = position + count - (state.files[file]?.current.size ?? 0)
         let missing = growth - max(capacity - state.usedBytes, 0)
-        return missing > 0 ? (max(count - missing, 0), ENOSPC) : (count, nil)
+        if missing <= 0 { return (count, nil) }
+        refusedForRoom += 1
+        return (max(count - missing, 0), ENOSPC)
     }
 }
