@@ -67,10 +67,13 @@ struct ClusterTests {
     func noServer() async throws {
         let endpoint = closedPort
         let clock = PosixClock()
+        // This task may get no thread until all other tests are over, which takes minutes.
         let begun = clock.monotonic()
-        let error = try await failure(endpoint) { _ = try await $0.describe(topics: nil) }
-        // Half of its time limit.
-        #expect(clock.monotonic().milliseconds(since: begun) < 300_000)
+        let limit: Int64 = 3_600_000
+        let error = try await failure(endpoint) {
+            _ = try await $0.describe(topics: nil, by: begun.adding(milliseconds: limit))
+        }
+        #expect(clock.monotonic().milliseconds(since: begun) < limit / 2)
         #expect(error.isUnreachable && !error.isRetriable)
         #expect("\(error)".contains("cannot connect to \(endpoint): Connection refused"))
     }
