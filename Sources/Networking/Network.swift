@@ -46,6 +46,14 @@ package struct ReplySlot: Hashable, Sendable {
     package init(sequence: UInt64) { self.sequence = sequence }
 }
 
+/// How a request counts from when it begins to wait until it has its reply.
+package enum ReplyWait: Sendable {
+    /// Towards `ConnectionOptions.waitingReplies`.
+    case longPoll
+    /// With so many bytes of memory, if that is more than its frame.
+    case keeping(bytes: Int)
+}
+
 /// A stream of length-delimited frames to and from one peer; or of bytes as they come, where the
 /// options ask for no framing.
 ///
@@ -89,7 +97,7 @@ package protocol Connection: AnyObject, Sendable {
     /// Runs `body` on the loop when the peer sends no more or the process stops, and again when the
     /// connection is closed; neither once `slot` has its content. For whoever would go on waiting
     /// for a peer that is gone. One for each slot.
-    func whenEnding(_ slot: ReplySlot, _ body: @escaping @Sendable () -> Void)
+    func whenEnding(_ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void)
 
     /// Keeps the next frame from the handler until as many calls of `unmute` have followed, so that a request
     /// that is carried out away from the loop is done before those that were sent after it.

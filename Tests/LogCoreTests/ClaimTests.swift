@@ -70,18 +70,36 @@ import Testing
         do {
             let (directory, log) = try scene.reopen()
             try withExtendedLifetime(directory) { _ = try log.append("c") }
+            #expect(log.restoredHighWatermark == Offset(1))
         }
         let (directory, log) = try scene.reopen()
         #expect(try log.values() == ["a", "c"] && log.restoredHighWatermark == Offset(1))
         try directory.close()
     }
 
-    @Test("a log that moves to another directory has its high watermark there after a crash")
+    @Test("the high watermark is not above the end of a log that is found short after a clean stop")
+    func highWatermarkAfterDamage() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            for value in ["a", "b"] { try log.append(value) }
+            try directory.close()
+        }
+        let segment = "00000000000000000000.log"
+        let whole = try scene.content(segment)
+        try scene.write(whole.slice(0..<whole.count / 2), to: segment)
+        let (directory, log) = try scene.reopen()
+        log.highWatermark = log.restoredHighWatermark
+        try log.append("c")
+        #expect(log.highWatermark == Offset(1))
+        try directory.close()
+    }
+
+    @Test("a log that moves keeps an epoch without records, and its high watermark over a crash")
     func highWatermarkAfterMove() throws {
         let scene = try Scene()
         let (directory, log) = try scene.create()
         let target = scene.path + "-other"
-        log.highWatermark = Offset(1)
         do {
             let other = try scene.open(copy: target)
             let copy = try other.makeCopy(
@@ -89,7 +107,10 @@ import Testing
                     partition: scene.partition, topicID: log.topicID,
                     configuration: scene.configuration))
             for one in [log, copy] { try one.append("a", "b") }
-            _ = try other.adopt(copy, of: log)
+            log.highWatermark = Offset(1)
+            try log.beginEpoch(LeaderEpoch(9))
+            let moved = try other.adopt(copy, of: log)
+            #expect(try moved.endOffset(forEpoch: LeaderEpoch(9))?.endOffset == Offset(2))
         }
         let other = try scene.open(copy: target)
         #expect(other.log(scene.partition)?.restoredHighWatermark == Offset(1))

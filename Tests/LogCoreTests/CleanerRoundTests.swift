@@ -237,6 +237,42 @@ import Testing
         #expect(try log.records().first?.offset != .zero)
     }
 
+    @Test("who copies a cleaned log learns where each leader epoch began")
+    func epochs() throws {
+        let scene = try Scene.compacted()
+        let (_, log) = try scene.create()
+        for epoch: Int32 in [1, 1, 3, 3, 3] {
+            var builder = RecordBatchBuilder()
+            builder.append(timestamp: scene.now, key: Bytes("a"), value: Bytes("v"))
+            _ = try log.append(builder.build(), leaderEpoch: LeaderEpoch(epoch), now: scene.now)
+        }
+        try log.rollByFilling(at: scene.now)
+        try log.clean(at: scene.now)
+        let headers = try log.batches().prefix(3).map(\.header)
+        #expect(headers.map(\.baseOffset.rawValue) == [0, 2, 4])
+        #expect(headers.map(\.partitionLeaderEpoch.rawValue) == [1, 3, 3])
+        #expect(headers.map(\.recordCount) == [0, 0, 1])
+    }
+
+    @Test("while a replica lags, a tombstone neither gets its horizon nor goes")
+    func laggingReplica() throws {
+        let scene = try Scene.compacted()
+        let (_, log) = try scene.create()
+        try log.put(("a", nil), ("b", "1"), at: scene.now)
+        var states: [String] = []
+        for lags in [true, false, true, false] {
+            var resources = CleaningResources()
+            resources.hasLaggingReplica = { _ in lags }
+            try log.rollByFilling(at: scene.now)
+            try log.clean(resources, now: scene.now)
+            let hasHorizon = try log.batches()[0].header.deleteHorizon != nil
+            states.append(try log.entries()[0] + (hasHorizon ? ", horizon" : ""))
+            scene.clock.advance(by: 20_000)
+        }
+        #expect(states.prefix(3) == ["0 a=-", "0 a=-, horizon", "0 a=-, horizon"])
+        #expect(states[3].hasPrefix("1 b=1"))
+    }
+
     @Test("offsets, times and the last epoch are found in a cleaned log as before")
     func searches() throws {
         let scene = try Scene.compacted()

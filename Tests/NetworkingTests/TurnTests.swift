@@ -68,7 +68,7 @@ struct TurnTests {
         let fixture = try Fixture { frame, connection in
             let slot = connection.reserveReply()
             let number = frame[0]
-            connection.whenEnding(slot) {
+            connection.whenEnding(slot, .longPoll) {
                 heard.withLock { $0.append("\(number) \(connection.isClosed)") }
                 tally.add()
                 if number == 3 { connection.close("enough") }

@@ -24,21 +24,25 @@ enum BatchFate: Equatable {
 /// - Data of aborted transactions goes whole.
 /// - A marker stays while data of its transaction is in the log. After that it gets a horizon like
 ///   a tombstone, and goes when that has passed.
+/// - While a replica lags no horizon is set, and none passes: its readers get their time, too.
 struct CleaningRules {
     let map: OffsetMap
     let now: Timestamp
     let deleteRetentionMilliseconds: Int64
+    let hasLaggingReplica: Bool
     /// Bytes that one batch may expand to.
     let decompressionLimit: Int
     /// Records dropped for want of a key.
     private(set) var keylessCount = 0
 
     init(
-        map: OffsetMap, now: Timestamp, deleteRetentionMilliseconds: Int64, decompressionLimit: Int
+        map: OffsetMap, now: Timestamp, deleteRetentionMilliseconds: Int64,
+        hasLaggingReplica: Bool, decompressionLimit: Int
     ) {
         self.map = map
         self.now = now
         self.deleteRetentionMilliseconds = deleteRetentionMilliseconds
+        self.hasLaggingReplica = hasLaggingReplica
         self.decompressionLimit = decompressionLimit
     }
 
@@ -66,9 +70,7 @@ struct CleaningRules {
     func fate(
         ofControl batch: RecordBatch, isSpent: Bool, mustStay: Bool
     ) throws(BatchError) -> BatchFate {
-        if isSpent, let horizon = batch.header.deleteHorizon, horizon <= now {
-            return nothingLeft(of: batch, mustStay)
-        }
+        if isSpent, isPastHorizon(batch.header) { return nothingLeft(of: batch, mustStay) }
         var records = try batch.records(decompressionLimit: decompressionLimit)
         return fate(of: batch, try records.rest(), needsHorizon: isSpent, mustStay)
     }
@@ -78,7 +80,7 @@ struct CleaningRules {
     ) -> BatchFate {
         if kept.isEmpty { return nothingLeft(of: batch, mustStay) }
         let horizon =
-            needsHorizon && batch.header.deleteHorizon == nil
+            needsHorizon && !hasLaggingReplica && batch.header.deleteHorizon == nil
             ? now.later(by: deleteRetentionMilliseconds) : nil
         if horizon == nil, kept.count == Int(batch.header.recordCount) { return .keep }
         return .rewrite(kept, horizon: horizon)
@@ -96,9 +98,12 @@ struct CleaningRules {
             return false
         }
         if let newest = map.newest(key), newest > record.offset { return false }
-        if record.value != nil { return true }
-        guard let horizon = header.deleteHorizon else { return true }
-        return now < horizon
+        return record.value != nil || !isPastHorizon(header)
+    }
+
+    private func isPastHorizon(_ header: RecordBatchHeader) -> Bool {
+        guard !hasLaggingReplica, let horizon = header.deleteHorizon else { return false }
+        return horizon <= now
     }
 }
 

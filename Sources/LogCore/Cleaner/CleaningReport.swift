@@ -11,6 +11,9 @@ package struct CleaningResources: Sendable {
     package var throttle = CleaningThrottle()
     /// Asked again and again by a round: true makes it stop, and throw what it has not finished away.
     package var isCancelled: @Sendable () -> Bool = { false }
+    /// Whether a replica of the partition may lack what is committed. Tombstones and transaction markers stay
+    /// then, whatever their horizon: that replica may have the records which they put an end to.
+    package var hasLaggingReplica: @Sendable (TopicPartition) -> Bool = { _ in false }
 
     package init() {}
 }

@@ -11,7 +11,8 @@ internal import ApusRecordFormat
 ///
 /// Offsets never change. The last batch of each group stays, without records if need be: so the
 /// result ends where its originals ended, recovery knows exactly which those were, and the log has
-/// no gap between segments.
+/// no gap between segments. So does the first batch of each leader epoch: by it a follower learns
+/// where that began, and later tells others where to cut their logs.
 ///
 /// What is read lies below the recovery point, on disk and in the checkpoint, and all that was in
 /// the log when the round began is on disk: no record goes for the sake of one, or of a marker,
@@ -46,6 +47,8 @@ struct CleaningRound {
     let resources: CleaningResources
     let now: Timestamp
     private(set) var report: CleaningReport
+    /// The newest that the copying has met. Where epoch 0 begins nobody asks: there is none before it.
+    private var leaderEpoch = LeaderEpoch(0)
 
     init(
         _ log: Log, _ contents: inout LogContents, _ configuration: LogConfiguration,
@@ -79,6 +82,8 @@ struct CleaningRound {
         var rules = CleaningRules(
             map: map, now: now,
             deleteRetentionMilliseconds: configuration.deleteRetentionMilliseconds,
+            // After the range was found: who is in sync now has all of it.
+            hasLaggingReplica: resources.hasLaggingReplica(log.topicPartition),
             decompressionLimit: configuration.decompressionLimit)
         var trail = TransactionTrail(aborted: aborted)
         let groups = SegmentGroups.divide(
@@ -170,8 +175,11 @@ struct CleaningRound {
                 let isLastOfProducer =
                     header.hasProducerID && lastBatches[header.producerID]?.isThis(header) == true
                 let isLastOfGroup = reader.isAtEnd && segment == last
+                let isFirstOfEpoch = header.partitionLeaderEpoch > leaderEpoch
+                if isFirstOfEpoch { leaderEpoch = header.partitionLeaderEpoch }
                 let (fate, aborted) = try judge(
-                    batch, mustStay: isLastOfProducer || isLastOfGroup, &rules, &trail)
+                    batch, mustStay: isLastOfProducer || isLastOfGroup || isFirstOfEpoch, &rules,
+                    &trail)
                 if fate != .keep { isChanged = true }
                 try carryOut(fate, batch, &cleaned)
                 if let aborted {

@@ -68,6 +68,7 @@ extension LogDirectory {
                 configuration: copy.configuration, isClaimed: true, context: context,
                 checkpoints: checkpoints)
             log.highWatermark = plan.highWatermark
+            log.state.withLock { $0.epochBefore = epochs.entries.last }
             state.withLock { $0.logs[partition] = log }
             return log
         }

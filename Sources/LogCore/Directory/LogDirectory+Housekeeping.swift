@@ -52,6 +52,15 @@ extension LogDirectory {
         }
     }
 
+    /// As `writeCheckpoints`, for the high watermarks alone.
+    package func writeHighWatermarks() throws(LogError) {
+        try changes.withLock { (_) throws(LogError) in
+            guard state.withLock({ $0.lock != nil }) else { return }
+            try context.requireOnline()
+            try checkpoints.highWatermark.replace(context) { gather { $0.highWatermark } }
+        }
+    }
+
     /// - Precondition: `changes` is held.
     private func replaceCheckpoints() throws(LogError) {
         try context.requireOnline()

@@ -98,6 +98,15 @@ extension Log {
         }
     }
 
+    /// What the directory's `replication-offset-checkpoint` said at the start. Once the log is open, not above
+    /// the end that it had then.
+    package var restoredHighWatermark: Offset? { state.withLock { $0.restoredHighWatermark } }
+
+    /// The log end offset, as far as that is known without opening the log: up to where it was flushed.
+    package var knownEndOffset: Offset? {
+        state.withLock { $0.contents?.endOffset ?? plan.flushedUpTo }
+    }
+
     /// Where consumers of committed data stop: the first offset of the oldest transaction that is
     /// open or whose marker the high watermark has not passed; else the high watermark.
     package var lastStableOffset: Offset {

@@ -11,7 +11,8 @@ extension Log {
             if let contents = state.contents {
                 let isWithinSegment = contents.startOffset > contents.segments[0].baseOffset
                 // Until it is claimed, nobody knows whether others have to replicate it.
-                let unset = state.isClaimed ? contents.endOffset : restoredHighWatermark ?? .zero
+                let unset =
+                    state.isClaimed ? contents.endOffset : state.restoredHighWatermark ?? .zero
                 return (
                     contents.recoveryPoint, isWithinSegment ? contents.startOffset : nil,
                     min(state.highWatermark ?? unset, contents.endOffset)
@@ -28,7 +29,7 @@ extension Log {
             // What the files say stays.
             return (
                 recoveryPoint, plan.startOffset > .zero ? plan.startOffset : nil,
-                state.highWatermark ?? restoredHighWatermark ?? plan.recoveryPoint
+                state.highWatermark ?? state.restoredHighWatermark ?? plan.recoveryPoint
             )
         }
     }
@@ -87,6 +88,7 @@ extension Log {
                 else { return }
                 let until = try next(&state.contents!, state.configuration)
                 state.highWatermarkBefore = state.contents?.highWatermark
+                state.epochBefore = state.contents?.epochs.entries.last
                 state.contents = nil
                 state.phase = .unopened
                 state.quietUntil = until

@@ -27,8 +27,6 @@ package final class Log: Sendable {
     let cleaning = Mutex(CleaningRecord())
     /// What the checkpoints said when the directory was opened.
     let plan: OpeningPlan
-    /// What the directory's `replication-offset-checkpoint` said when it was opened.
-    package let restoredHighWatermark: Offset?
     let restructuring = Mutex<Void>(())
     let epochFile = Mutex<Void>(())
     /// The topic's id. Not in `state`: who asks for it does not wait until the log is open.
@@ -44,6 +42,9 @@ package final class Log: Sendable {
         var isClaimed: Bool
         /// For when the log is opened; from then on the contents have it.
         var highWatermarkBefore: Offset?
+        /// The same for the newest leader epoch: no file has one without records.
+        var epochBefore: LeaderEpochs.Entry?
+        var restoredHighWatermark: Offset?
         var directory: String
         /// What the log was like when it was opened after a clean stop.
         var found: LogContents.Version?
@@ -88,12 +89,11 @@ package final class Log: Sendable {
         self.context = context
         self.checkpoints = checkpoints
         self.plan = plan
-        restoredHighWatermark = checkpoints.highWatermark[partition]
         identity = Mutex(topicID)
         state = Mutex(
             State(
                 phase: .unopened, contents: nil, configuration: configuration, isClaimed: isClaimed,
-                directory: directory))
+                restoredHighWatermark: plan.highWatermark, directory: directory))
     }
 
     // MARK: The locks
@@ -141,7 +141,14 @@ package final class Log: Sendable {
                 plan: plan, configuration: state.configuration,
                 highWatermark: state.highWatermarkBefore, now: context.world.clock.wall())
             do throws(LogError) {
-                let contents = try loader.load(scanned: scanned)
+                var contents = try loader.load(scanned: scanned)
+                if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
+                    contents.epochs.find(begun.epoch, from: begun.start)
+                }
+                // What takes the place of lost records is not replicated.
+                let end = contents.endOffset
+                if let mark = contents.highWatermark, mark > end { contents.highWatermark = end }
+                state.restoredHighWatermark = state.restoredHighWatermark.map { min($0, end) }
                 state.found = loader.isTrusted ? contents.version : nil
                 state.contents = contents
                 state.phase = .open

@@ -26,9 +26,10 @@ extension SocketConnection {
         askForFlush()
     }
 
-    func whenEnding(_ slot: ReplySlot, _ body: @escaping @Sendable () -> Void) {
+    func whenEnding(_ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void) {
         home.requireCurrent()
-        replies.setEnding(of: slot, body)
+        replies.setEnding(of: slot, wait, body)
+        noteMemory()
     }
 
     func send(_ payloads: [Payload]) {

@@ -7,7 +7,7 @@ package struct ReplyQueue {
     private enum Place {
         /// The request of so many bytes has no reply yet, so its memory is taken. Who makes the
         /// reply may want to hear that the connection ends.
-        case awaited(requestBytes: Int, ending: (@Sendable () -> Void)?)
+        case awaited(requestBytes: Int, isLongPoll: Bool, ending: (@Sendable () -> Void)?)
         case completed([Payload])
     }
 
@@ -18,7 +18,7 @@ package struct ReplyQueue {
     package private(set) var heldBytes = 0
     /// Bytes of the requests that have no reply yet.
     package private(set) var unansweredBytes = 0
-    /// Requests whose reply waits for something to happen: those with an ending.
+    /// Long polls: requests whose reply waits for something to happen.
     private var waiting = 0
     /// While above 0, the next request has to wait until the last one is carried out.
     package var mutes = 0
@@ -30,24 +30,33 @@ package struct ReplyQueue {
 
     /// - Parameter requestBytes: how long the request is.
     package mutating func reserve(requestBytes: Int = 0) -> ReplySlot {
-        places.append(.awaited(requestBytes: requestBytes, ending: nil))
+        places.append(.awaited(requestBytes: requestBytes, isLongPoll: false, ending: nil))
         unansweredBytes += requestBytes
         return ReplySlot(sequence: first + UInt64(outstanding - 1))
     }
 
     /// Has `endings` hold `body` until the place is completed. Does nothing when it is.
-    package mutating func setEnding(of slot: ReplySlot, _ body: @escaping @Sendable () -> Void) {
+    package mutating func setEnding(
+        of slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void
+    ) {
         guard slot.sequence >= first, slot.sequence - first < UInt64(outstanding) else { return }
         let index = Int(slot.sequence - first)
-        guard case .awaited(let requestBytes, let before) = places[index] else { return }
-        if before == nil { waiting += 1 }
-        places[index] = .awaited(requestBytes: requestBytes, ending: body)
+        guard case .awaited(var bytes, var isLongPoll, _) = places[index] else { return }
+        switch wait {
+        case .longPoll:
+            if !isLongPoll { waiting += 1 }
+            isLongPoll = true
+        case .keeping(let kept):
+            unansweredBytes += max(kept - bytes, 0)
+            bytes = max(kept, bytes)
+        }
+        places[index] = .awaited(requestBytes: bytes, isLongPoll: isLongPoll, ending: body)
     }
 
     /// What is to be run when the connection ends, in the order of the requests.
     package var endings: [@Sendable () -> Void] {
         (0..<outstanding).compactMap { index in
-            guard case .awaited(_, let ending) = places[index] else { return nil }
+            guard case .awaited(_, _, let ending) = places[index] else { return nil }
             return ending
         }
     }
@@ -61,11 +70,11 @@ package struct ReplyQueue {
             slot.sequence >= first && slot.sequence - first < UInt64(outstanding),
             "a reply for a place that was completed before or never reserved")
         let index = Int(slot.sequence - first)
-        guard case .awaited(let requestBytes, let ending) = places[index] else {
+        guard case .awaited(let requestBytes, let isLongPoll, _) = places[index] else {
             preconditionFailure("a second reply for one place")
         }
         unansweredBytes -= requestBytes
-        if ending != nil { waiting -= 1 }
+        if isLongPoll { waiting -= 1 }
         if index > 0 {
             heldBytes += payloads.reduce(0) { $0 + $1.count }
             places[index] = .completed(Array(payloads))

@@ -18,7 +18,7 @@ enum Verdict<Response: Sendable>: Sendable {
     /// What is left of it is carried out, and its answer completed.
     case partly(@Sendable (inout Response) -> Void)
     case refused(Response)
-    /// There is no answer in which a refusal could stand.
+    /// The client expects no answer, in which a refusal could stand.
     case closed(String)
 }
 

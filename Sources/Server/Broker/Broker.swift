@@ -100,7 +100,8 @@ package final class Broker: Sendable {
             memory: memory)
         self.coordinators = coordinators
         let compaction = Compaction(
-            storage: storage, loop: network.loops[0], configuration: configuration.cleaner)
+            storage: storage, view: partitions.view, loop: network.loops[0],
+            configuration: configuration.cleaner)
         let throttles = Throttles(connectionLimits, configuration, clock: world.clock)
         let publication = Publication(
             partitions: partitions, coordinators: coordinators, log: world.log
@@ -142,6 +143,7 @@ package final class Broker: Sendable {
                 background: world.background,
                 access: member.security.accessGuard { [view = partitions.view] in view.now.image },
                 throttles: throttles,
+                abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
                 peerLog: RateLimitedLog(world.log)))
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage, member: member,
@@ -157,8 +159,10 @@ package final class Broker: Sendable {
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
             publication: publication,
             allOffline: { failed("no log directory can be used any more") })
-        housekeeping.start()
-        compaction.start()
+        housekeeping.start(
+            highWatermarkInterval: configuration.mayHaveCompany
+                ? configuration.highWatermarkCheckpointMilliseconds : nil)
+        compaction.start(beside: moves)
         damage.start()
         heartbeats =
             configuration.mayHaveCompany

@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import LogCore
@@ -14,23 +15,32 @@ final class Compaction: Sendable {
         var configuration: CleanerConfiguration
         /// Set while it waits.
         var timer: TimerToken?
+        weak var moves: ReplicaMoves?
     }
 
     private let storage: Storage
+    private let view: CurrentView
     private let loop: any EventLoop
     private let state: Mutex<State>
     private let stopping = StopFlag()
     /// Jobs of this interval that have not come to their end.
     private let running = Atomic<Int>(0)
 
-    init(storage: Storage, loop: any EventLoop, configuration: CleanerConfiguration) {
+    init(
+        storage: Storage, view: CurrentView, loop: any EventLoop,
+        configuration: CleanerConfiguration
+    ) {
         self.storage = storage
+        self.view = view
         self.loop = loop
         state = Mutex(State(configuration: configuration))
     }
 
-    func start() {
-        let isEnabled = state.withLock { $0.configuration.isEnabled }
+    func start(beside moves: ReplicaMoves) {
+        let isEnabled = state.withLock { state in
+            state.moves = moves
+            return state.configuration.isEnabled
+        }
         if isEnabled { loop.execute { [self] in scheduleNext() } }
     }
 
@@ -63,7 +73,9 @@ final class Compaction: Sendable {
             state.timer = nil
             return state.configuration
         }
-        let resources = CleaningResources(configuration, stopping)
+        let resources = CleaningResources(configuration, stopping) { [self] in
+            hasLaggingReplica($0)
+        }
         // Starts at 1, so that the count cannot reach 0 before every job is submitted. Whoever brings
         // it to 0 schedules the next interval.
         running.store(1, ordering: .relaxed)
@@ -78,6 +90,13 @@ final class Compaction: Sendable {
         endJob()
     }
 
+    /// A copy for another log directory counts as one.
+    private func hasLaggingReplica(_ id: TopicPartition) -> Bool {
+        guard let partition = view.now.image.partition(id) else { return true }
+        let moves = state.withLock { $0.moves }
+        return partition.isr.count < partition.replicas.count || moves?.isMoving(id) == true
+    }
+
     private func endJob() {
         if running.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 {
             loop.execute { [self] in scheduleNext() }
@@ -86,13 +105,17 @@ final class Compaction: Sendable {
 }
 
 extension CleaningResources {
-    fileprivate init(_ configuration: CleanerConfiguration, _ stopping: StopFlag) {
+    fileprivate init(
+        _ configuration: CleanerConfiguration, _ stopping: StopFlag,
+        hasLaggingReplica: @escaping @Sendable (TopicPartition) -> Bool
+    ) {
         self.init()
         mapBytes = configuration.mapBytes
         mapLoadFactor = configuration.mapLoadFactor
         bufferBytes = configuration.bufferBytes
         throttle = CleaningThrottle(bytesPerSecond: configuration.bytesPerSecond)
         isCancelled = { stopping.isSet }
+        self.hasLaggingReplica = hasLaggingReplica
     }
 }
 

@@ -31,8 +31,17 @@ final class Housekeeping: Sendable {
         self.allOffline = allOffline
     }
 
-    func start() {
-        loop.execute { [self] in scheduleNext() }
+    /// - Parameter highWatermarkInterval: milliseconds between two checkpoints of the high watermarks, where
+    ///   a restart goes back to them; nil without replicas elsewhere.
+    func start(highWatermarkInterval: Int64?) {
+        loop.execute { [self] in
+            repeatWork(every: intervalMilliseconds) { [self] in keepHouse() }
+            guard let highWatermarkInterval else { return }
+            repeatWork(every: highWatermarkInterval) { [storage] in
+                // `keepHouse` writes the same file, and says why it cannot.
+                for directory in storage.directories { try? directory.writeHighWatermarks() }
+            }
+        }
         publication.whenRoomLacks { [weak self] in self?.retrySoon() }
     }
 
@@ -52,20 +61,23 @@ final class Housekeeping: Sendable {
         }
     }
 
-    private func scheduleNext() {
+    private func keepHouse() {
+        for partition in view.now.replicas.partitions.values.joined() { partition?.leadUnasked() }
+        storage.keepHouse()
+        publication.retry()
+        if storage.directories.allSatisfy(\.isOffline) { allOffline() }
+    }
+
+    /// Does `work` in the background, each time so long after it was last done. On the loop.
+    private func repeatWork(every milliseconds: Int64, _ work: @escaping @Sendable () -> Void) {
         if isStopped.load(ordering: .relaxed) { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: intervalMilliseconds)) { [self] in
+        _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
             let accepted = storage.world.background.submit(to: .maintenance) { [self] in
                 if isStopped.load(ordering: .relaxed) { return }
-                for partition in view.now.replicas.partitions.values.joined() {
-                    partition?.leadUnasked()
-                }
-                storage.keepHouse()
-                publication.retry()
-                if storage.directories.allSatisfy(\.isOffline) { allOffline() }
-                loop.execute { [self] in scheduleNext() }
+                work()
+                loop.execute { [self] in repeatWork(every: milliseconds, work) }
             }
-            if !accepted { scheduleNext() }
+            if !accepted { repeatWork(every: milliseconds, work) }
         }
     }
 }

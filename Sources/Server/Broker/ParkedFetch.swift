@@ -67,7 +67,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
             source.partition.park(self, at: place, forEnd: reading.follower != nil)
         }
         timer = loop.schedule(at: deadline) { [self] in finish(isLast: true) }
-        call.connection.whenEnding(call.slot) { [self] in finish(isLast: true) }
+        call.connection.whenEnding(call.slot, .longPoll) { [self] in finish(isLast: true) }
         // An append between the first reading and the parking woke nobody.
         look(at: Array(sources.indices))
     }

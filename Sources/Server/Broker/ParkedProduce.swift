@@ -9,12 +9,12 @@ internal import Synchronization
 /// on the replicas in sync, as was asked for, or until the request's time is over.
 ///
 /// States: *waiting* for some of its partitions, and *answered*. Inputs: the end of each wait, from
-/// whichever thread, and the deadline. The effect is the answer, once, on the
+/// whichever thread, the deadline, and the end of the connection. The effect is the answer, once, on the
 /// connection's loop. A partition that is not done at the deadline gets REQUEST_TIMED_OUT; its
 /// records stay in the log.
 ///
-/// Nothing has to be taken back when the connection goes: every wait ends, and the answer is then
-/// dropped.
+/// Waits that are open then are given up: the connection, which bounds the requests without an answer, no
+/// longer counts this one.
 final class ParkedProduce: Sendable {
     /// A partition that is waited for.
     struct Wait: Sendable {
@@ -27,66 +27,76 @@ final class ParkedProduce: Sendable {
         let answer: ProduceResponse.PartitionProduceResponse
     }
 
-    private struct State: Sendable {
+    private struct Waiting: Sendable {
+        let call: Call<ProduceResponse>
+        let waits: [Wait]
         /// What would be said now.
         var response: ProduceResponse
         /// Partitions that are not done yet.
         var open: Int
-        /// nil before the start, and once the request is answered.
         var deadline: TimerToken?
     }
-    private let call: Call<ProduceResponse>
-    private let waits: [Wait]
+    private let loop: any EventLoop
     private let view: CurrentView
-    private let state: Mutex<State>
+    /// nil once it is answered: a partition may keep this object for longer.
+    private let waiting: Mutex<Waiting?>
 
     /// - Parameter response: complete but for the partitions of `waits`.
     init(
         _ call: Call<ProduceResponse>, response: ProduceResponse, waits: [Wait], view: CurrentView
     ) {
-        self.call = call
+        loop = call.connection.loop
         self.view = view
-        self.waits = waits
         var response = response
         let late = Refusal(.requestTimedOut, "the records were not safe in the request's time")
         for wait in waits {
             response.responses[wait.topic].partitionResponses[wait.part].fill(late)
         }
-        state = Mutex(State(response: response, open: waits.count))
+        waiting = Mutex(Waiting(call: call, waits: waits, response: response, open: waits.count))
     }
 
     /// On the connection's loop, once.
     func start(timeoutMilliseconds: Int64) {
-        let loop = call.connection.loop
         let end = loop.now.adding(milliseconds: max(timeoutMilliseconds, 0))
         let deadline = loop.schedule(at: end) { [self] in answer() }
-        state.withLock { $0.deadline = deadline }
+        let started = waiting.withLock { waiting in
+            waiting?.deadline = deadline
+            return waiting.map { ($0.call, $0.waits) }
+        }
+        guard let (call, waits) = started else { return }
         for wait in waits {
-            wait.partition.whenAcknowledged(wait.appended) { [self] refusal in finish(wait, refusal)
+            wait.partition.whenAcknowledged(wait.appended, while: { [self] in isWaiting }) {
+                [self] refusal in finish(wait, refusal)
             }
         }
+        if call.connection.isClosed { return answer() }
+        let bytes = call.requestBytes + AbandonedRequests.overhead * waits.count
+        call.connection.whenEnding(call.slot, .keeping(bytes: bytes)) { [self] in answerIfClosed() }
     }
+
+    private var isWaiting: Bool { waiting.withLock { $0 != nil } }
 
     private func finish(_ wait: Wait, _ refusal: Refusal?) {
         var part = wait.answer
         if let refusal { part.fill(refusal) }
-        let isLast = state.withLock { state in
-            if state.deadline == nil { return false }
-            state.response.responses[wait.topic].partitionResponses[wait.part] = part
-            state.open -= 1
-            return state.open == 0
+        let isLast = waiting.withLock { waiting in
+            waiting?.response.responses[wait.topic].partitionResponses[wait.part] = part
+            waiting?.open -= 1
+            return waiting?.open == 0
         }
-        if isLast { call.connection.loop.execute { [self] in answer() } }
+        if isLast { loop.execute { [self] in answer() } }
+    }
+
+    private func answerIfClosed() {
+        if waiting.withLock({ $0?.call.connection })?.isClosed == true { answer() }
     }
 
     /// On the loop. Does nothing the second time.
     private func answer() {
-        let (deadline, response) = state.withLock { state in
-            defer { state.deadline = nil }
-            return (state.deadline, state.response)
-        }
-        guard let deadline else { return }
-        call.connection.loop.cancel(deadline)
-        call.answer(response, knowing: view)
+        guard let last = waiting.withLock({ $0.take() }) else { return }
+        if let deadline = last.deadline { loop.cancel(deadline) }
+        if last.open > 0 { for wait in last.waits { wait.partition.giveUpWait() } }
+        if last.call.connection.isClosed { return last.call.answerNothing() }
+        last.call.answer(last.response, knowing: view)
     }
 }

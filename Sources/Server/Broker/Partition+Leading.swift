@@ -46,8 +46,9 @@ extension Partition {
     /// Lets the high watermark go on where no client and no follower has asked in this leader epoch: retention
     /// and compaction stop there. May open the log, so not for a loop.
     func leadUnasked() {
-        // Housekeeping says what is wrong with a log.
-        if isLeading, log.highWatermark != nil { _ = try? highWatermark }
+        guard isLeading, let mark = log.highWatermark, mark != log.knownEndOffset else { return }
+        // Opened without the partition's lock, which loops take. Housekeeping says what is wrong with a log.
+        if (try? log.logEndOffset) != nil { _ = try? highWatermark }
     }
 
     /// As `highWatermark`, while this broker leads in the epoch; nil afterwards.
@@ -168,8 +169,7 @@ extension Partition {
         log.highWatermark = role.highWatermark
         if state.waiting.all.isEmpty, state.commits.isEmpty { return News() }
         var news = News(parked: state.waiting.all)
-        while let wait = state.commits.first, wait.end <= role.highWatermark {
-            state.commits.popFirst()
+        while let wait = state.commits.next(upTo: role.highWatermark) {
             news.commits.append((wait, role.hasMinimum ? nil : Self.tooFew))
         }
         return news
@@ -181,29 +181,34 @@ extension Partition {
 
     /// Calls `body` once when the records of an append may be acknowledged (nil) or will not be, from any
     /// thread, maybe this one. What awaits no replica is synced.
+    ///
+    /// - Parameter isWanted: once that is false, `body` need not be called. Who makes it so calls `giveUpWait`.
     func whenAcknowledged(
-        _ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void
+        _ result: AppendResult, while isWanted: (@Sendable () -> Bool)? = nil,
+        _ body: @escaping @Sendable (Refusal?) -> Void
     ) {
         guard result.awaitsReplicas else { return whenOnDisk(result, body) }
-        whenCommitted(upTo: result.lastOffset.advanced(by: 1), in: result.leaderEpoch) {
+        whenCommitted(upTo: result.lastOffset.advanced(by: 1), in: result.leaderEpoch, isWanted) {
             [self] refusal in
             if refusal != nil || !result.isFlushDue { return body(refusal) }
             whenOnDisk(result, body)
         }
     }
 
+    /// Lets go, now or later, of a wait of `whenAcknowledged` that is no longer wanted.
+    func giveUpWait() { state.withLock { $0.commits.noteGivenUp() } }
+
     /// - Parameter epoch: of the append. Once that is over, other records may have the same offsets.
     private func whenCommitted(
-        upTo end: Offset, in epoch: LeaderEpoch, _ body: @escaping @Sendable (Refusal?) -> Void
+        upTo end: Offset, in epoch: LeaderEpoch, _ isWanted: (@Sendable () -> Bool)?,
+        _ body: @escaping @Sendable (Refusal?) -> Void
     ) {
         let (isDecided, refusal) = state.withLock { state -> (Bool, Refusal?) in
             guard !state.hasEnded, let role = state.role, role.epoch == epoch else {
                 return (true, notLeading)
             }
             if role.highWatermark >= end { return (true, role.hasMinimum ? nil : Self.tooFew) }
-            // That of a repeated batch may lie before others: it waits for these, too.
-            let last = state.commits.isEmpty ? end : state.commits[state.commits.count - 1].end
-            state.commits.append(CommitWait(end: max(end, last), body: body))
+            state.commits.add(upTo: end, while: isWanted, body)
             return (false, nil)
         }
         if isDecided { body(refusal) }

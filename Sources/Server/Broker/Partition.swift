@@ -154,7 +154,7 @@ final class Partition: Sendable {
         var waiting = Waiters()
         /// Followers that wait for the log's end.
         var followers = Waiters()
-        var commits = Queue<CommitWait>()
+        var commits = CommitWaits()
         var verifications = Verifications()
         /// The log is being cut for a leader: it takes no records until that is done.
         var isBeingCut = false
@@ -170,16 +170,10 @@ final class Partition: Sendable {
         }
     }
 
-    /// A producer that waits until its records are committed. Targets ascend.
-    struct CommitWait: Sendable {
-        let end: Offset
-        let body: @Sendable (Refusal?) -> Void
-    }
-
     /// Who has to hear of a change, once the lock is free.
     struct News {
         var parked: [Waiters.Parked] = []
-        var commits: [(wait: CommitWait, refusal: Refusal?)] = []
+        var commits: [(wait: CommitWaits.Wait, refusal: Refusal?)] = []
 
         func tell() {
             for waiter in parked { waiter.wake() }
@@ -271,7 +265,7 @@ final class Partition: Sendable {
             if old.assignment.replicas.count == 1, new.assignment.replicas.count > 1,
                 log.highWatermark == nil
             {
-                log.highWatermark = try? log.logEndOffset
+                log.highWatermark = log.knownEndOffset ?? .zero
             }
             if new.epoch > old.epoch {
                 state.leadership = new
@@ -321,7 +315,9 @@ final class Partition: Sendable {
 
     private func endWaits(_ state: inout State, _ refusal: Refusal) -> News {
         var news = News(parked: state.waiting.all + state.followers.all)
-        while let wait = state.commits.popFirst() { news.commits.append((wait, refusal)) }
+        while let wait = state.commits.next(upTo: Offset(.max)) {
+            news.commits.append((wait, refusal))
+        }
         return news
     }
 

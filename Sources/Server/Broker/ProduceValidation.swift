@@ -132,7 +132,7 @@ struct ProduceValidation {
         let summary = try batch.checkRecords(in: content, rules)
         let codec = storedCodec(of: batch)
         if summary.isNumbered, codec == nil { return summary.maxTimestamp }
-        guard budget.take(content.count * ValidationBudget.rewritingCost) else { return nil }
+        guard budget.take(rewriting: content.count, level: codec?.level) else { return nil }
         if !summary.isNumbered { content = try batch.renumbered(content) }
         batch = try batch.replacing(
             content, compression: codec?.compression ?? batch.header.compression,

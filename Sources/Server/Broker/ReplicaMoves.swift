@@ -74,6 +74,8 @@ final class ReplicaMoves: Sendable {
         }
     }
 
+    func isMoving(_ id: TopicPartition) -> Bool { state.withLock { $0.moves[id] != nil } }
+
     /// Moves under way end at their next look.
     func stop() { isStopped.store(true, ordering: .relaxed) }
 

@@ -16,7 +16,9 @@ struct ValidationBudget: ~Copyable {
     /// What a batch costs beside reading its records, whether it is appended or refused.
     static let batchCost = 1 << 10
     /// What writing a byte anew costs, which mostly means compressing it.
-    static let rewritingCost = 32
+    private static let rewritingCost = 32
+    /// Above it, zstd and lz4 take up to a hundred times as long.
+    private static let highestLevelOnLoop = 9
 
     let isOfLoop: Bool
     private var left: Int
@@ -43,6 +45,14 @@ struct ValidationBudget: ~Copyable {
         let content = try batch.content(by: &decompressor, limit: min(limit, left / 4))
         left -= 4 * content.count
         return content
+    }
+
+    /// As `take`, for bytes that are written anew.
+    ///
+    /// - Parameter level: of their compression; nil for the codec's usual one.
+    mutating func take(rewriting bytes: Int, level: Int?) -> Bool {
+        if isOfLoop, let level, level > Self.highestLevelOnLoop { return false }
+        return take(bytes * Self.rewritingCost)
     }
 
     /// Returns false where that is more than is left.

@@ -33,7 +33,7 @@ final class LocalConnection: Connection, @unchecked Sendable {
     func close(_: String) { loop.enter { self.send([]) } }
 
     // No request follows, and its sender never leaves.
-    func whenEnding(_: ReplySlot, _: @escaping @Sendable () -> Void) {}
+    func whenEnding(_: ReplySlot, _: ReplyWait, _: @escaping @Sendable () -> Void) {}
     func mute() {}
     func unmute() {}
     func finish(_: String) {}

@@ -117,7 +117,7 @@ struct ProduceHandler: RequestHandler {
         }
         for wait in append.waits { flush(wait) }
         if let refused = append.refused {
-            return call.close("produce with acks=0 failed: \(refused.message)")
+            return call.answerNothing(andClose: "produce with acks=0 failed: \(refused.message)")
         }
         call.answerNothing()
     }
@@ -160,7 +160,6 @@ struct ProduceHandler: RequestHandler {
     private func answerAll(
         _ request: ProduceRequest, _ refusal: Refusal, _ call: Call<ProduceResponse>
     ) {
-        if request.acks == 0 { return call.close(refusal.message) }
         var response = ProduceResponse()
         for topic in request.topicData {
             var answer = ProduceResponse.TopicProduceResponse()

@@ -116,7 +116,7 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             finish()
         }
         // No other request will come.
-        connection.whenEnding(call.slot) { [self] in context.end(self) }
+        connection.whenEnding(call.slot, .longPoll) { [self] in context.end(self) }
         awaitNews()
     }
 

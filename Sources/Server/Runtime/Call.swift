@@ -42,13 +42,15 @@ final class AnswerRules: Sendable {
     private let isGuarded: Bool
     /// nil: quotas do not count here.
     let throttles: Throttles?
+    /// nil: they have no bound.
+    let abandoned: AbandonedRequests?
     let peerLog: RateLimitedLog
 
     init(
         maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
         maximumElements: Int = elementLimit,
         background: (any BackgroundWork)? = nil, access: AccessGuard? = nil,
-        throttles: Throttles? = nil, peerLog: RateLimitedLog
+        throttles: Throttles? = nil, abandoned: AbandonedRequests? = nil, peerLog: RateLimitedLog
     ) {
         self.maximumBytes = maximumBytes
         self.maximumMemory = maximumMemory
@@ -58,6 +60,7 @@ final class AnswerRules: Sendable {
         self.access = access
         isGuarded = access != nil
         self.throttles = throttles
+        self.abandoned = abandoned
         self.peerLog = peerLog
     }
 
@@ -82,6 +85,8 @@ package struct Call<Response: ResponseMessage>: Sendable {
     var usage: Throttles.Usage?
     /// About what the request takes of memory, with its frame.
     var requestBytes = 0
+    /// Has it counted for as long as anybody keeps this call.
+    var claim: AbandonedRequests.Claim?
     /// Runs just before the answer leaves, and adds what was not allowed.
     var completion: (@Sendable (inout Response) -> Void)?
 
@@ -129,6 +134,16 @@ package struct Call<Response: ResponseMessage>: Sendable {
     func answerNothing() {
         if let usage { connection.mute(forMilliseconds: usage.delay()) }
         complete([], nil)
+    }
+
+    /// As `answerNothing`, and closes the connection when the requests before this one have their answers.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func answerNothing(andClose reason: String) {
+        connection.loop.enter { [self] in
+            connection.tellOfClosing(because: reason, rules.peerLog)
+            connection.finish(reason)
+            complete([], nil)
+        }
     }
 
     private func complete(_ payloads: [Payload], _ errors: AnswerErrors?) {
@@ -181,8 +196,12 @@ extension Connection {
     /// Closes the connection for something that its peer asked for. The peer gets no word of why,
     /// so the operator does. On the connection's loop.
     func close(because reason: String, _ peerLog: RateLimitedLog) {
+        tellOfClosing(because: reason, peerLog)
+        close(reason)
+    }
+
+    fileprivate func tellOfClosing(because reason: String, _ peerLog: RateLimitedLog) {
         if isClosed { return }
         peerLog.write(.warn, at: loop.now, "closing the connection of \(peer): \(reason)")
-        close(reason)
     }
 }

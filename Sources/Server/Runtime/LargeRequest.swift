@@ -22,7 +22,7 @@ extension Connection {
     ) -> Bool {
         let (waiting, interest) = (Handover(content), Interest())
         mute()
-        whenEnding(slot) { [self] in
+        whenEnding(slot, .longPoll) { [self] in
             if !isClosed { return }
             interest.lose()
             _ = waiting.take()

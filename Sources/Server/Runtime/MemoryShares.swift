@@ -16,6 +16,8 @@ package struct MemoryShares: Sendable {
     let transactions: Int
     /// Requests that wait for a transaction's coordinator on this broker. Those for other brokers take as much.
     let unverified: Int
+    /// Short requests that still wait when their connection is closed. Long ones take as much.
+    let abandoned: Int
     /// What partitions remember of idempotent producers.
     let producers: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
@@ -31,6 +33,8 @@ package struct MemoryShares: Sendable {
         groups = memory / 8
         transactions = memory / 8
         unverified = memory / 16
+        // Too few to fill the places at a coordinator.
+        abandoned = min(memory / 16, 64 << 20)
         producers = memory / 8
         elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
         strangers = min(max(memory >> 20, 128), 4096)

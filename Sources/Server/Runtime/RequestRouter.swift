@@ -80,6 +80,16 @@ final class Route: Sendable {
             if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
                 return call.close("\(head.principal) is minutes beyond its producer_byte_rate")
             }
+            // These two end with their connection.
+            if head.apiKey != .produce, head.apiKey != .fetch, let abandoned = rules.abandoned {
+                call.claim = abandoned.admit(
+                    head.apiKey, contentBytes: call.requestBytes, on: connection)
+                if call.claim == nil {
+                    return call.close(
+                        "too many \(head.apiKey) requests of closed connections from there still wait"
+                    )
+                }
+            }
             if let access = rules.access {
                 let verdict = access.judge(
                     head, from: connection.peerAddress, at: connection.loop.now
@@ -88,10 +98,11 @@ final class Route: Sendable {
                 case .allowed: break
                 case .partly(let complete): call.completion = complete
                 case .refused(let response): return call.answer(response)
-                case .closed(let reason): return call.close(reason)
+                case .closed(let reason): return call.answerNothing(andClose: reason)
                 }
             }
             handler.handle(request, call)
+            call.claim?.watch(call.slot)
         }
     }
 }

@@ -248,8 +248,10 @@ extension SimulatedConnection {
         askForFlush()
     }
 
-    package func whenEnding(_ slot: ReplySlot, _ body: @escaping @Sendable () -> Void) {
-        replies.setEnding(of: slot, body)
+    package func whenEnding(
+        _ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void
+    ) {
+        replies.setEnding(of: slot, wait, body)
     }
 
     package func send(_ payloads: [Payload]) {

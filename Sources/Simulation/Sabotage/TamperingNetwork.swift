@@ -170,8 +170,8 @@ private final class ProxiedConnection: Connection, @unchecked Sendable {
         _ = loop.schedule(at: time) { [inner] in inner.complete(slot, with: changed) }
     }
 
-    func whenEnding(_ slot: ReplySlot, _ body: @escaping @Sendable () -> Void) {
-        inner.whenEnding(slot, body)
+    func whenEnding(_ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void) {
+        inner.whenEnding(slot, wait, body)
     }
 
     func mute() { inner.mute() }

@@ -9,7 +9,7 @@ from clients.admin import alter, confluent_admin, describe_topic, is_own, settle
 from clients.confluent import Confluent, Sending, consumer
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME, TopicPartition
 from confluent_kafka.admin import NewTopic
-from harness import Context, case
+from harness import Context, case, require
 from record import Record, require_same
 
 TEXT = b"some text that can be made smaller " * 5
@@ -134,6 +134,19 @@ def acknowledgements(context: Context):
         if len(found) == 600 or time.monotonic() > deadline:
             break
     require_same(RECORDS * 3, found)
+
+
+@case("a refused produce with acks 0 closes the connection after the answers before it")
+def answers_before_closing(context: Context):
+    topic, batch = create(context, "before-closing"), wire.batch([b"x"])
+    with wire.Connection(context.address) as connection:
+        good = wire.produce_body(topic, 0, batch)
+        require("the topic's error", 0, lambda: wire.read_produced(connection.ask(0, 3, good))[0])
+        refused = wire.produce_body(topic, 7, batch, acks=0)
+        connection.send_raw(connection.frame(0, 3, good) + connection.frame(0, 3, refused))
+        if (found := wire.read_produced(connection.answer())) != (0, 1):
+            raise AssertionError(f"error and offset are {found}")
+        connection.require_closed()
 
 
 @case("settings given at creation are the topic's own, and others the broker's")

@@ -111,8 +111,10 @@ extension ConfigurationKey {
         .init(
             "replica.high.watermark.checkpoint.interval.ms", .long, default: "5000",
             limit: .atLeast(1), .high,
-            effect: .none("noted with the other checkpoints: alone, a broker loses nothing by it"),
-            "Milliseconds between two notes of the partitions' high watermarks."),
+            """
+            Milliseconds between two notes of the partitions' high watermarks, in a cluster. After a crash \
+            consumers see what came after the last note only when enough replicas are in sync again.
+            """),
         .init(
             "log.initial.task.delay.ms", .long, default: "30000", limit: .atLeast(0), .low,
             effect: .none("the first round comes one interval after the start"),
