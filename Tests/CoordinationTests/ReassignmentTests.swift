@@ -207,6 +207,8 @@ import Testing
         for index in 0..<2 as Range<Int32> {
             #expect(try cluster.partition(name, index).layout == [[0, 2], [2], [], [0]])
             #expect(cluster.join(2, name, index) == 0)
+            // A broker that came while it grew is seen now.
+            #expect(cluster.machine.callsForUpkeep(try #require(cluster.log.last)))
             #expect(try cluster.partition(name, index).layout == [[0, 2], [], [], [0, 2]])
         }
         #expect(cluster.machine.growInternalTopics().records.isEmpty)

@@ -146,7 +146,7 @@ import Testing
         #expect(try read.next()?.timestamp == Timestamp(5))
         #expect(try rules(at: 109).fate(ofControl: marked, isSpent: true, mustStay: false) == .keep)
         #expect(try rules(at: 110).fate(ofControl: marked, isSpent: true, mustStay: false) == .drop)
-        #expect(try rules(at: 110).fate(ofControl: marked, isSpent: true, mustStay: true) == .empty)
+        #expect(try rules(at: 110).fate(ofControl: marked, isSpent: true, mustStay: true) == .keep)
         #expect(try rules(at: 110).fate(ofControl: marked, isSpent: false, mustStay: true) == .keep)
     }
 

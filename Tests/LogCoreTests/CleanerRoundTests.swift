@@ -128,6 +128,7 @@ import Testing
     func batches() throws {
         let scene = try Scene.compacted()
         let (_, log) = try scene.create()
+        try log.beginEpoch(LeaderEpoch(3))
         var nobody: Writer?
         var someone: Writer? = Writer(id: 9, epoch: 2, sequence: 40)
         try log.put(
@@ -277,6 +278,7 @@ import Testing
     func searches() throws {
         let scene = try Scene.compacted()
         let (_, log) = try scene.create()
+        try log.beginEpoch(LeaderEpoch(3))
         for number in 0..<60 {
             try log.put(("k\(number % 7)", "\(number)"), at: Timestamp(1000 + Int64(number) * 10))
         }

@@ -32,6 +32,11 @@ extension Scene {
 }
 
 extension Log {
+    /// What `put` and `end` write in: 0, unless the test has begun another.
+    private var newestEpoch: LeaderEpoch {
+        get throws { max(try leaderEpoch(of: logEndOffset), .zero) }
+    }
+
     /// Appends one batch of keyed records; returns its first offset.
     @discardableResult
     func put(
@@ -52,7 +57,7 @@ extension Log {
                 headers: [RecordHeader("h", Bytes("of \(entry.key ?? "none")"))])
         }
         writer?.sequence += Int32(entries.count)
-        return try append(builder.build(), leaderEpoch: LeaderEpoch(3), now: now).firstOffset
+        return try append(builder.build(), leaderEpoch: newestEpoch, now: now).firstOffset
     }
 
     @discardableResult
@@ -71,7 +76,7 @@ extension Log {
                 id: ProducerID(writer.id), epoch: ProducerEpoch(writer.epoch), baseSequence: -1),
             isTransactional: true, isControl: true)
         builder.append(.endTransaction(result, coordinatorEpoch: 0), timestamp: now)
-        return try append(builder.build(), leaderEpoch: LeaderEpoch(3), now: now).firstOffset
+        return try append(builder.build(), leaderEpoch: newestEpoch, now: now).firstOffset
     }
 
     /// Fills the active segment with records of a key of their own until the log rolls, so that

@@ -177,6 +177,24 @@ struct StateTests {
         }
     }
 
+    @Test("all who wait for the end of a request's connection hear of it, and it counts once")
+    func endings() {
+        final class Heard: Sendable { let numbers = Mutex<[Int]>([]) }
+        let heard = Heard()
+        var (queue, output) = (ReplyQueue(), WriteQueue())
+        let slot = queue.reserve(requestBytes: 10)
+        for (number, wait) in [ReplyWait.keeping(bytes: 500), .longPoll, .keeping(bytes: 20)]
+            .enumerated()
+        {
+            queue.setEnding(of: slot, wait) { heard.numbers.withLock { $0.append(number) } }
+        }
+        for ending in queue.endings { ending() }
+        #expect(heard.numbers.withLock { $0 } == [0, 1, 2])
+        #expect(queue.unansweredBytes == 500)
+        queue.complete(slot, with: [Payload](), into: &output)
+        #expect(queue.unansweredBytes == 0 && queue.endings.isEmpty)
+    }
+
     @Test("a key of an emptied slot finds nothing, also when the slot is used again")
     func staleKeys() {
         var table = SlotTable<String>()

@@ -11,10 +11,14 @@ package struct LeaderlessPartition: Hashable, Sendable {
 /// What the active controller does without being asked.
 extension ControllerMachine {
     /// Whether something may be to be done once the record is in the log: a partition has lost its leader, a broker
-    /// has come, an internal topic was made, or a setting says otherwise who may lead.
-    package static func callsForUpkeep(_ record: MetadataRecord) -> Bool {
+    /// has come, an internal topic was made or has got new replicas, or a setting says otherwise who may lead.
+    package func callsForUpkeep(_ record: MetadataRecord) -> Bool {
         switch record {
-        case .partitionChange(let change): change.leader == BrokerID.none.rawValue
+        case .partitionChange(let change):
+            change.leader == BrokerID.none.rawValue
+                || change.addingReplicas == []
+                    && image.topic(change.topicId).map { TopicName.isInternal($0.name) }
+                        == true
         case .brokerRegistrationChange(let change):
             change.fenced == BrokerRegistrationChangeRecord.unfence
         case .topic(let topic): TopicName.isInternal(topic.name)

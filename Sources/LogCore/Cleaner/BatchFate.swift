@@ -23,7 +23,8 @@ enum BatchFate: Equatable {
 /// - A record without key has no place in a compacted log and goes.
 /// - Data of aborted transactions goes whole.
 /// - A marker stays while data of its transaction is in the log. After that it gets a horizon like
-///   a tombstone, and goes when that has passed.
+///   a tombstone, and goes when that has passed. One whose batch must stay stays whole:
+///   kafka-python and aiokafka cannot read past a control batch without a record.
 /// - While a replica lags no horizon is set, and none passes: its readers get their time, too.
 struct CleaningRules {
     let map: OffsetMap
@@ -70,7 +71,7 @@ struct CleaningRules {
     func fate(
         ofControl batch: RecordBatch, isSpent: Bool, mustStay: Bool
     ) throws(BatchError) -> BatchFate {
-        if isSpent, isPastHorizon(batch.header) { return nothingLeft(of: batch, mustStay) }
+        if isSpent, isPastHorizon(batch.header) { return mustStay ? .keep : .drop }
         var records = try batch.records(decompressionLimit: decompressionLimit)
         return fate(of: batch, try records.rest(), needsHorizon: isSpent, mustStay)
     }

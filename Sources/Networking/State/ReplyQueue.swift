@@ -41,7 +41,7 @@ package struct ReplyQueue {
     ) {
         guard slot.sequence >= first, slot.sequence - first < UInt64(outstanding) else { return }
         let index = Int(slot.sequence - first)
-        guard case .awaited(var bytes, var isLongPoll, _) = places[index] else { return }
+        guard case .awaited(var bytes, var isLongPoll, let before) = places[index] else { return }
         switch wait {
         case .longPoll:
             if !isLongPoll { waiting += 1 }
@@ -50,7 +50,14 @@ package struct ReplyQueue {
             unansweredBytes += max(kept - bytes, 0)
             bytes = max(kept, bytes)
         }
-        places[index] = .awaited(requestBytes: bytes, isLongPoll: isLongPoll, ending: body)
+        var ending = body
+        if let before {
+            ending = {
+                before()
+                body()
+            }
+        }
+        places[index] = .awaited(requestBytes: bytes, isLongPoll: isLongPoll, ending: ending)
     }
 
     /// What is to be run when the connection ends, in the order of the requests.

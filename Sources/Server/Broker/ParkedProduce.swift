@@ -64,17 +64,16 @@ final class ParkedProduce: Sendable {
             return waiting.map { ($0.call, $0.waits) }
         }
         guard let (call, waits) = started else { return }
+        let isWanted: @Sendable () -> Bool = { [self] in waiting.withLock { $0 != nil } }
         for wait in waits {
-            wait.partition.whenAcknowledged(wait.appended, while: { [self] in isWaiting }) {
-                [self] refusal in finish(wait, refusal)
+            wait.partition.whenAcknowledged(wait.appended, while: isWanted) { [self] in
+                finish(wait, $0)
             }
         }
         if call.connection.isClosed { return answer() }
         let bytes = call.requestBytes + AbandonedRequests.overhead * waits.count
         call.connection.whenEnding(call.slot, .keeping(bytes: bytes)) { [self] in answerIfClosed() }
     }
-
-    private var isWaiting: Bool { waiting.withLock { $0 != nil } }
 
     private func finish(_ wait: Wait, _ refusal: Refusal?) {
         var part = wait.answer

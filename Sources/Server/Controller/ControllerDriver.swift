@@ -212,10 +212,8 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
         }
         // Who acts on changes follows the committed records.
         _ = machine?.takeChanges()
-        if batches.contains(where: { $0.records.contains(where: ControllerMachine.callsForUpkeep) })
-        {
-            upkeep.look()
-        }
+        let records = batches.lazy.flatMap(\.records)
+        if records.contains(where: { machine?.callsForUpkeep($0) == true }) { upkeep.look() }
         return decision.response
     }
 

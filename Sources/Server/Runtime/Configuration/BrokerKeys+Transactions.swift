@@ -41,7 +41,8 @@ extension ConfigurationKey {
             "transaction.state.log.replication.factor", .short, default: "3",
             limit: .between(1, 32767), .high,
             """
-            Replicas of that topic's partitions; no more than there are brokers when it is made.
+            Replicas of that topic's partitions; as many as there are brokers where those are fewer. It gets \
+            more when there are enough.
             """),
         .init(
             "transaction.state.log.min.isr", .int, default: "2", limit: .atLeast(1), .high,
