@@ -19,7 +19,8 @@ struct TransactionSeedTests {
     /// A seed that is quick to find it.
     private static func firstSeed(of sabotage: Sabotage) -> UInt64 {
         switch sabotage {
-        case .forgottenTransactions, .unverifiedTransactions: 2
+        case .unverifiedTransactions: 2
+        case .forgottenTransactions: 5
         case .keptEpoch: 8
         case .offsetsOutside: 9
         default: 1
