@@ -17,7 +17,7 @@ struct ValidationBudget: ~Copyable {
     static let batchCost = 1 << 10
     /// What writing a byte anew costs, which mostly means compressing it.
     private static let rewritingCost = 32
-    /// Above it, zstd and lz4 take up to a hundred times as long.
+    /// Above it, zstd and lz4 take many times as long.
     private static let highestLevelOnLoop = 9
 
     let isOfLoop: Bool
