@@ -174,6 +174,28 @@ import Testing
         #expect(try reopened.batches().allSatisfy { $0.header.baseOffset != Offset(2) })
     }
 
+    @Test("of a producer without sequence numbers one marker stays, not each of its epoch")
+    func markersWithoutSequences() throws {
+        let scene = try Scene.compacted()
+        let (_, log) = try scene.create()
+        // As the group coordinator writes offsets within transactions.
+        let producer = Writer(id: 9, sequence: -1, isTransactional: true)
+        for offset in 0..<20 {
+            var writer: Writer? = producer
+            try log.put([("group", "\(offset)")], at: scene.now, by: &writer)
+            try log.end(.commit, of: producer, at: scene.now)
+        }
+        // The records go, the markers get their horizon, and it passes.
+        for round in 0..<3 as Range<Int64> {
+            let now = Timestamp(scene.now.rawValue + round * 20_000)
+            try log.rollByFilling(at: now)
+            try log.clean(at: now)
+        }
+        let markers = try log.batches().map(\.header).filter(\.attributes.isControl)
+        // The first brought the epoch; the last has its record still.
+        #expect(markers.map(\.baseOffset) == [Offset(1), Offset(39)])
+    }
+
     @Test("the last batch of what was cleaned stays, so that the result ends where it ended")
     func lastOfGroup() throws {
         let scene = try Scene.compacted(segmentBytes: 300)

@@ -41,7 +41,8 @@ struct CleaningRound {
     /// Transactions that were aborted with data in `segments`.
     let aborted: [AbortedTransaction]
     /// As of before the log was synced: what was written since could still be lost.
-    let lastBatches: [ProducerID: LastBatch]
+    /// Of the producers whose batch this round has yet to meet.
+    private var lastBatches: [ProducerID: LastBatch]
     /// The log's, when the round began.
     let cutCount: Int
     let resources: CleaningResources
@@ -174,6 +175,7 @@ struct CleaningRound {
                 let header = batch.header
                 let isLastOfProducer =
                     header.hasProducerID && lastBatches[header.producerID]?.isThis(header) == true
+                if isLastOfProducer { lastBatches[header.producerID] = nil }
                 let isLastOfGroup = reader.isAtEnd && segment == last
                 let isFirstOfEpoch = header.partitionLeaderEpoch > leaderEpoch
                 if isFirstOfEpoch { leaderEpoch = header.partitionLeaderEpoch }

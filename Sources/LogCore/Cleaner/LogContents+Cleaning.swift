@@ -4,7 +4,7 @@ internal import ApusRecordFormat
 /// The last that a producer wrote, as far as the log remembers it: its batch stays, if need be
 /// without records, so that recovery finds the producer's sequence number again.
 struct LastBatch: Sendable {
-    /// nil: nothing but the marker that brought its epoch.
+    /// nil without sequence numbers in this epoch, as with offsets in transactions: its first marker stays.
     let dataOffset: Offset?
     let epoch: ProducerEpoch
 
