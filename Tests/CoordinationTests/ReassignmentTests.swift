@@ -212,5 +212,10 @@ import Testing
             #expect(try cluster.partition(name, index).layout == [[0, 2], [], [], [0, 2]])
         }
         #expect(cluster.machine.growInternalTopics().records.isEmpty)
+
+        #expect(cluster.reassign(name, [(0, [0, 2, 1])]) == [0])
+        #expect(cluster.reassign(name, [(0, nil)]) == [0])
+        let cancellation = try #require(cluster.log.last)
+        #expect(!cluster.machine.callsForUpkeep(cancellation))
     }
 }

@@ -15,8 +15,9 @@ extension ControllerMachine {
     package func callsForUpkeep(_ record: MetadataRecord) -> Bool {
         switch record {
         case .partitionChange(let change):
+            // A growth that is cancelled takes replicas away again, and is not begun anew for that.
             change.leader == BrokerID.none.rawValue
-                || change.addingReplicas == []
+                || change.addingReplicas == [] && change.replicas == nil
                     && image.topic(change.topicId).map { TopicName.isInternal($0.name) }
                         == true
         case .brokerRegistrationChange(let change):
