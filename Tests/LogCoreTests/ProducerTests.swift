@@ -160,6 +160,24 @@ import Testing
         #expect(try log.producerStates.isEmpty)
     }
 
+    @Test(
+        "where recovery finds more producers than fit, those stay that wrote last",
+        arguments: [true, false])
+    func boundAtRecovery(isClean: Bool) throws {
+        var scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            // Those who live long have the low ids.
+            for id in (0..<100 as Range<Int64>).reversed() { try log.append(1, from: 0, by: id) }
+            for id: Int64 in 100..<110 { try log.append(1, from: 0, by: id) }
+            if isClean { try directory.close() }
+        }
+        scene.configuration.maximumProducers = 32
+        let (_, log) = try scene.reopen()
+        #expect(try log.producerStates.count <= 32)
+        for id: Int64 in 0..<10 { #expect(try log.append(1, from: 0, by: id).duplicate) }
+    }
+
     @Test("producers beyond the directory's memory are forgotten, and a deleted log gives it back")
     func sharedMemory() throws {
         let scene = try Scene()

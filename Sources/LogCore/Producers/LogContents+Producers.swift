@@ -36,7 +36,7 @@ extension LogContents {
         let bound = max(bound, segments[0].baseOffset)
         while let newest = snapshots.last(where: { $0 <= bound }) {
             if let entries = try readSnapshot(newest) {
-                for (id, entry) in entries { producers.restore(id, entry, now: now) }
+                producers.restore(entries, now: now)
                 return max(newest, segments[0].baseOffset)
             }
             try removeSnapshots { $0 == newest }

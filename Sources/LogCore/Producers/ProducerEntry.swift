@@ -39,6 +39,19 @@ struct ProducerEntry: Sendable, Equatable {
 
     var lastSequence: Int32 { batches.last?.lastSequence ?? -1 }
 
+    /// Orders producers by when they wrote last.
+    struct Recency: Comparable {
+        let heard: Timestamp
+        /// Decides between those that recovery has found: they were all heard of at the same time.
+        let offset: Offset
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.heard, left.offset) < (right.heard, right.offset)
+        }
+    }
+
+    var recency: Recency { Recency(heard: lastHeard, offset: batches.last?.lastOffset ?? .none) }
+
     /// Whether a producer's data may be appended now.
     ///
     /// A producer that the log does not remember may go on with any sequence number: its state may

@@ -45,13 +45,15 @@ struct ProducerTable: Sendable {
         transactions = TransactionTable()
     }
 
-    /// Puts back what a snapshot says. It counts as heard of `now`: nobody knows when it was.
-    mutating func restore(_ id: ProducerID, _ entry: ProducerEntry, now: Timestamp) {
-        makeRoom(for: id)
-        var entry = entry
-        entry.lastHeard = now
-        entries[id] = entry
-        if let start = entry.transactionStart { transactions.begin(id, at: start) }
+    /// Puts back what a snapshot says. All count as heard of `now`: nobody knows when it was.
+    mutating func restore(_ producers: [(ProducerID, ProducerEntry)], now: Timestamp) {
+        // Where there is no room for all, the most recent ones stay.
+        for (id, var entry) in producers.sorted(by: { $0.1.recency < $1.1.recency }) {
+            makeRoom(for: id)
+            entry.lastHeard = now
+            entries[id] = entry
+            if let start = entry.transactionStart { transactions.begin(id, at: start) }
+        }
     }
 
     /// Another producer may open a transaction: those that have one are never forgotten.
@@ -126,7 +128,7 @@ struct ProducerTable: Sendable {
         guard entries.count >= limit || canSpare && memory.isUsedUp else { return }
         // Ordered by the id too: what is forgotten must not hang on the order of a dictionary.
         let silent = entries.filter { $0.value.transactionStart == nil }
-            .sorted { ($0.value.lastHeard, $0.key) < ($1.value.lastHeard, $1.key) }
+            .sorted { ($0.value.recency, $0.key) < ($1.value.recency, $1.key) }
         for (id, _) in silent.prefix(entries.count / 16) { entries[id] = nil }
         // A dictionary does not shrink by itself.
         if entries.count < entries.capacity / 4 {
