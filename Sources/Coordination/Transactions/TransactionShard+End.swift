@@ -14,6 +14,7 @@ extension TransactionShard {
     /// | `ended` | the same outcome again: nothing to do; another: INVALID_TXN_STATE | the same |
     /// | `empty` | INVALID_TXN_STATE | PRODUCER_FENCED |
     /// | `empty`, `ended`, to abort from version 5 on | an empty transaction is aborted, for a new epoch | |
+    /// | aborted in the last epoch, to abort | | a new producer id (KAFKA-19367) |
     ///
     /// - Parameter spare: as for `initProducer`.
     package mutating func endTransaction(
@@ -26,6 +27,14 @@ extension TransactionShard {
         do throws(Refusal) {
             guard let entry = entries[id] else { throw .unknownTransactionalID }
             let raises = call.version >= Self.firstVersionWithEpochs
+            if raises, outcome == .abort, entry.hasFencedLastEpoch(of: writer) {
+                guard let spare else { return needsProducerID(call) }
+                var next = entry.producer
+                next.nextID = spare
+                next = next.ended(.abort, at: now)
+                let answer = TransactionResult(producer: next.writer)
+                return [append(next, of: id, lastEpoch: .none, .answer(call.ticket, answer))]
+            }
             let isDone =
                 raises
                 ? try entry.isDone(outcome, by: writer)
@@ -88,6 +97,12 @@ extension TransactionShard.Entry {
         else { throw .producerIsFenced }
         if last == outcome { return true }
         throw .noTransaction
+    }
+
+    /// Whether the coordinator has aborted the writer's transaction, and no epoch is left to go on with.
+    fileprivate func hasFencedLastEpoch(of writer: TransactionalWriter) -> Bool {
+        producer.phase == .ended(.abort) && producer.epoch > TransactionalProducer.lastClientEpoch
+            && isLast(writer)
     }
 
     /// Whether the writer is the one before the present one.

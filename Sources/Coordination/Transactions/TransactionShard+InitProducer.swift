@@ -7,7 +7,7 @@ extension TransactionShard {
     ///
     /// | state | request | result |
     /// |---|---|---|
-    /// | unknown id | any | a new producer id; COORDINATOR_NOT_AVAILABLE while memory is used up |
+    /// | unknown id | any | a new producer id; COORDINATOR_NOT_AVAILABLE while memory is nearly used up |
     /// | `ending` | any | CONCURRENT_TRANSACTIONS |
     /// | `ongoing` | no producer, or the present one with any epoch | it is fenced and its transaction aborted; CONCURRENT_TRANSACTIONS, so that the client comes again |
     /// | `empty`, `ended` | no producer, or the present one | the next epoch, or a new producer id where there is none |
@@ -25,10 +25,7 @@ extension TransactionShard {
         do throws(Refusal) {
             let asked = try check(request)
             guard let entry = entries[id] else {
-                if memory.isUsedUp {
-                    throw Refusal(
-                        .coordinatorNotAvailable, "There is no memory for more transactional ids.")
-                }
+                if memory.isNearlyUsedUp { return lacksMemory(for: "new transactional ids", call) }
                 guard let spare else { return needsProducerID(call) }
                 let first = TransactionalProducer(
                     id: spare, timeout: request.transactionTimeoutMs, at: now)
@@ -88,6 +85,21 @@ extension TransactionShard {
         append(
             producer, of: id, lastEpoch: lastEpoch,
             .answer(call.ticket, TransactionResult(producer: producer.writer)))
+    }
+
+    /// Between two warnings of `lacksMemory`, in milliseconds.
+    private static let warningPause: Int64 = 600_000
+
+    /// Refuses a request. Its client hears a code only, and tries again, so the operator is told.
+    mutating func lacksMemory(for what: String, _ call: ShardCall) -> [TransactionEffect] {
+        let refusal = TransactionEffect.answer(
+            call.ticket, .result(TransactionResult(.coordinatorNotAvailable)))
+        if call.now.monotonic < nextWarning { return [refusal] }
+        nextWarning = call.now.monotonic.adding(milliseconds: Self.warningPause)
+        let text =
+            "there is no memory for \(what): they are refused until old ids expire. "
+            + "Raise memory.max, or lower transactional.id.expiration.ms"
+        return [.note(.warn, text), refusal]
     }
 
     func needsProducerID(_ call: ShardCall) -> [TransactionEffect] {

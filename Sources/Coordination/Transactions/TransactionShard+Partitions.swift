@@ -28,9 +28,7 @@ extension TransactionShard {
             let next = entry.producer.adding(
                 partitions, clientVersion: clientVersion, at: call.now.wall)
             if next.partitionCount > Self.fewPartitions, memory.isUsedUp {
-                throw Refusal(
-                    .coordinatorNotAvailable,
-                    "There is no memory for more partitions in transactions.")
+                return lacksMemory(for: "transactions of many partitions", call)
             }
             return [
                 append(

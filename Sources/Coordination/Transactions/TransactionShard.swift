@@ -62,9 +62,11 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     static let fewPartitions = 4
     /// What its ids take of `memory`.
     private var taken = 0
+    /// Until then the operator is not told again that memory is short.
+    var nextWarning = MonotonicTime(nanoseconds: .min)
 
-    /// - Parameter memory: for the ids of all shards. While it is used up, no new id is taken,
-    ///   and transactions get `fewPartitions` at most.
+    /// - Parameter memory: for the ids of all shards. While it is nearly used up, no new id is taken;
+    ///   while it is used up, transactions get `fewPartitions` at most.
     package init(
         settings: TransactionSettings, memory: MemoryAllowance = MemoryAllowance(limit: .max),
         cluster: MetadataImage

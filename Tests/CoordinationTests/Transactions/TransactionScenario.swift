@@ -14,6 +14,7 @@ final class TransactionScenario {
     private(set) var log: [EncodedRecord] = []
     /// Those whose partitions have no markers yet.
     private(set) var orders: [MarkerOrder] = []
+    private(set) var notes: [String] = []
     private var timers: [TransactionTimer: MonotonicTime] = [:]
     private var answers: [ShardTicket: TransactionAnswer] = [:]
     /// What the log says to an append, if it takes none.
@@ -23,11 +24,14 @@ final class TransactionScenario {
     private var lastTicket: UInt64 = 0
     private var lastProducer: Int64 = 1_000
 
-    init(_ change: (inout TransactionSettings) -> Void = { _ in }) {
+    /// - Parameter memory: bytes for the ids, until the first restart.
+    init(memory: Int = .max, _ change: (inout TransactionSettings) -> Void = { _ in }) {
         var settings = TransactionSettings()
         change(&settings)
         self.settings = settings
-        shard = TransactionShard(settings: settings, cluster: MetadataImage(clusterID: ""))
+        shard = TransactionShard(
+            settings: settings, memory: MemoryAllowance(limit: memory),
+            cluster: MetadataImage(clusterID: ""))
         carryOut(shard.activate(at: now))
     }
 
@@ -56,7 +60,7 @@ final class TransactionScenario {
             case .order(let order): orders.append(order)
             case .setTimer(let timer, let time): timers[timer] = time
             case .cancelTimer(let timer): timers[timer] = nil
-            case .note: break
+            case .note(_, let line): notes.append(line)
             }
         }
     }

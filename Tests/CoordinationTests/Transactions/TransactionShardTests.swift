@@ -210,6 +210,35 @@ struct TransactionShardTests {
         #expect(try world.add([0], by: next) == .noError)
     }
 
+    @Test("from version 5 on, who aborts after a time-out in the last epoch gets a new producer id")
+    func timeoutInLastEpoch() throws {
+        let world = TransactionScenario()
+        var producer = try world.producer()
+        while producer.epoch.rawValue < .max - 1 {
+            producer = try #require(try world.begin(as: producer).producer)
+        }
+        #expect(try world.add([0], by: producer, clientVersion: 2) == .noError)
+        world.pass(milliseconds: 80_000)
+        world.writeMarkers()
+        #expect(try world.end(.commit, by: producer, version: 5).code != .noError)
+        let next = try #require(try world.end(.abort, by: producer, version: 5).producer)
+        #expect(next.id != producer.id && next.epoch == ProducerEpoch(0))
+        #expect(try world.end(.abort, by: producer, version: 5).producer == next)
+        #expect(try world.add([0], by: next) == .noError)
+    }
+
+    @Test("when memory is short, new ids are refused first, and the operator is told once")
+    func shortOfMemory() throws {
+        let world = TransactionScenario(memory: 16_000)
+        let producer = try world.producer()
+        let codes = try (0..<50).map { try world.begin("id \($0)").code }
+        #expect(codes.first == .noError && codes.last == .coordinatorNotAvailable)
+        #expect(world.notes.count == 1 && world.notes[0].contains("memory.max"))
+        #expect(try world.add(Array(0..<10), by: producer) == .noError)
+        #expect(try world.add(Array(10..<50), by: producer) == .noError)
+        #expect(try world.add([50], by: producer) == .coordinatorNotAvailable)
+    }
+
     @Test("a transaction has ended when its last partition has the marker")
     func markers() throws {
         let world = TransactionScenario()
