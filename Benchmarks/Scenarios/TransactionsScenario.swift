@@ -43,17 +43,20 @@ struct TransactionsScenario: Scenario {
                 Figure(
                     what: "the same, by the clock, one after another", unit: "ms", ours: clock))
         }
-        let (second, plain) = try bench.compare { () throws(BenchmarkFailed) in
-            try Self.measure(bench, count, partitions: 10, records: Self.records, .secondGeneration)
-                .processor
-        } limit: { () throws(BenchmarkFailed) in
-            try Self.measure(bench, count, partitions: 10, records: Self.records, .idempotent)
-                .processor
+        let others: [(String, TransactionProducer.Kind)] = [
+            ("over 10 partitions, by a client with KIP-890", .secondGeneration),
+            ("no transaction, but as many requests and writes by Produce", .lookalike),
+        ]
+        for (what, kind) in others {
+            let (ours, plain) = try bench.compare { () throws(BenchmarkFailed) in
+                try Self.measure(bench, count, partitions: 10, records: Self.records, kind)
+                    .processor
+            } limit: { () throws(BenchmarkFailed) in
+                try Self.measure(bench, count, partitions: 10, records: Self.records, .idempotent)
+                    .processor
+            }
+            figures.append(Figure(what: what, unit: "CPU ms", ours: ours, limit: plain))
         }
-        figures.append(
-            Figure(
-                what: "over 10 partitions, by a client with KIP-890", unit: "CPU ms", ours: second,
-                limit: plain))
         // The coordinator's first record; the data; ten markers and the coordinator's other two.
         let (with, without) = try bench.compare { () throws(BenchmarkFailed) in
             try Self.bare(bench, count, requests: [(1, 1), (10, 100), (12, 1)])
@@ -112,7 +115,12 @@ struct TransactionsScenario: Scenario {
 
 /// An idempotent producer to all partitions of the topic `t`, with transactions or without.
 struct TransactionProducer {
-    enum Kind { case idempotent, firstGeneration, secondGeneration }
+    enum Kind {
+        case idempotent, firstGeneration, secondGeneration
+        /// Idempotent. Where the first generation causes a marker or a record of the coordinator, it produces
+        /// a small record to the topic `u`.
+        case lookalike
+    }
 
     private let kind: Kind
     private let client: KafkaClient
@@ -127,7 +135,8 @@ struct TransactionProducer {
         self.client = client
         self.partitions = Int32(partitions)
         self.kind = kind
-        transactionalID = kind == .idempotent ? nil : "benchmark"
+        transactionalID = kind == .idempotent || kind == .lookalike ? nil : "benchmark"
+        if kind == .lookalike { try client.createTopic("u", partitions: partitions + 2) }
         if let transactionalID {
             var find = FindCoordinatorRequest()
             (find.key, find.keyType) = (transactionalID, 1)
@@ -169,7 +178,9 @@ struct TransactionProducer {
     /// One transaction, or the same records without.
     mutating func send(_ records: Int) throws(BenchmarkFailed) {
         if let transactionalID, kind == .firstGeneration { try addPartitions(transactionalID) }
+        if kind == .lookalike { try produceSmall(to: 1) }
         if records > 0 { try produce(records / Int(partitions)) }
+        if kind == .lookalike { try produceSmall(to: partitions + 2) }
         guard let transactionalID else { return }
         var end = EndTxnRequest()
         (end.transactionalId, end.committed) = (transactionalID, true)
@@ -202,11 +213,21 @@ struct TransactionProducer {
     }
 
     private mutating func produce(_ recordsEach: Int) throws(BenchmarkFailed) {
+        try produce(try batch(recordsEach, of: value, by: producer), to: "t", partitions)
+        producer.baseSequence += Int32(recordsEach)
+    }
+
+    private func produceSmall(to count: Int32) throws(BenchmarkFailed) {
+        try produce(try batch(1, of: value.slice(0..<10), by: .none), to: "u", count)
+    }
+
+    /// One request, with the batch for each of the first `count` partitions.
+    private func produce(_ batch: Bytes, to topic: String, _ count: Int32) throws(BenchmarkFailed) {
         var data = ProduceRequest.TopicProduceData()
-        data.name = "t"
-        data.partitionData = try (0..<partitions).map { (index) throws(BenchmarkFailed) in
+        data.name = topic
+        data.partitionData = (0..<count).map { index in
             var partition = ProduceRequest.PartitionProduceData()
-            (partition.index, partition.records) = (index, .bytes(try batch(recordsEach)))
+            (partition.index, partition.records) = (index, .bytes(batch))
             return partition
         }
         var produce = ProduceRequest()
@@ -218,13 +239,14 @@ struct TransactionProducer {
             let answer = try client.call(request, version: version)
             return answer.responses.first?.partitionResponses.map(\.errorCode).max() ?? -1
         }
-        producer.baseSequence += Int32(recordsEach)
     }
 
-    private func batch(_ count: Int) throws(BenchmarkFailed) -> Bytes {
+    private func batch(
+        _ count: Int, of value: Bytes, by producer: RecordBatchBuilder.Producer
+    ) throws(BenchmarkFailed) -> Bytes {
         var builder = RecordBatchBuilder(
             producer: producer, isTransactional: transactionalID != nil,
-            capacity: count * 1020 + 100)
+            capacity: count * (value.count + 20) + 100)
         let now = PosixClock().wall()
         for _ in 0..<count { builder.append(timestamp: now, key: nil, value: value) }
         do throws(CompressionError) { return try builder.build() } catch {

@@ -20,6 +20,11 @@ package struct TopicImage: Equatable, Sendable {
         position(of: index).map { partitions[$0] }
     }
 
+    /// nil where there is no such partition; `.none` where nobody leads it.
+    package func leader(of index: PartitionIndex) -> BrokerID? {
+        position(of: index).map { partitions[$0].leader }
+    }
+
     /// Changes a partition in place; false when there is none of that index.
     mutating func update<Failure: Error>(
         _ index: PartitionIndex, _ body: (inout PartitionImage) throws(Failure) -> Void

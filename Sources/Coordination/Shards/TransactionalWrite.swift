@@ -9,6 +9,11 @@ package struct TransactionalWriter: Hashable, Sendable {
         self.id = id
         self.epoch = epoch
     }
+
+    /// As that of an `Identifier`, with another seed for each epoch.
+    package func _rawHashValue(seed: Int) -> Int {
+        id._rawHashValue(seed: seed ^ Int(epoch.rawValue))
+    }
 }
 
 /// Records that are written within a transaction.

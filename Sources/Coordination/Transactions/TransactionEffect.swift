@@ -54,11 +54,8 @@ package struct TransactionAppend: ShardAppend {
     package var encodedRecords: [EncodedRecord] {
         var key = TransactionLogKey()
         key.transactionalId = id
-        let record = TransactionRecord.transactionLog(key, producer?.value)
-        return [
-            EncodedRecord(
-                key: record.encodedKey(), value: record.encodedValue(version: valueVersion))
-        ]
+        let value = producer?.value.versionPrefixed(valueVersion)
+        return [EncodedRecord(key: key.encoded(), value: value)]
     }
 }
 

@@ -22,11 +22,14 @@ struct TransactionMarker: Sendable, Equatable {
             )
         }
         var records = try batch.records(decompressionLimit: Self.sizeLimit)
-        guard let record = try records.next() else {
+        guard let record = try records.nextPlace() else {
             throw .invalidRecordCount(0, lastOffsetDelta: batch.header.lastOffsetDelta)
         }
+        let (key, value) = (records.bytes(at: record.key), records.bytes(at: record.value))
         let control: ControlRecord
-        do { control = try ControlRecord(record) } catch { throw .record(index: 0, error) }
+        do { control = try ControlRecord(key: key, value: value) } catch {
+            throw .record(index: 0, error)
+        }
         guard case .endTransaction(let result, let coordinatorEpoch) = control else {
             throw .record(
                 index: 0, DecodeError(.invalid("control record of type \(control.type)"), at: 0))

@@ -95,7 +95,7 @@ extension SocketConnection {
     /// bytes came.
     private func receiveOnce() -> Int {
         let body = unsafe frames.freeMemory ?? UnsafeMutableRawBufferPointer(start: nil, count: 0)
-        let length = max(frames.previousLength, frames.reservedBytes)
+        let length = max(frames.recentLength, frames.reservedBytes)
         let next = unsafe home.readStorage.room(
             limit: length > Self.longFrame ? Self.peek : ReadStorage.capacity)
         // A message for TLS itself counts little, but takes its time.

@@ -28,8 +28,11 @@ package struct FrameAssembler {
     }
 
     private var state = State.length(value: 0, received: 0)
-    /// The length of the frame before, which tells what the next may look like.
-    package private(set) var previousLength = 0
+    /// Of the frames before, the last first.
+    private var lengths = (0, 0, 0)
+    /// The longest of the last three frames, which tells what the next may look like: between a producer's
+    /// records lie the end of one transaction and the beginning of the next.
+    package var recentLength: Int { max(lengths.0, lengths.1, lengths.2) }
 
     package init(_ framing: Framing = .lengthDelimited) {
         if framing == .none { state = .unframed }
@@ -118,7 +121,7 @@ package struct FrameAssembler {
 
     private mutating func finish(_ frame: Bytes) -> Bytes {
         state = .length(value: 0, received: 0)
-        previousLength = frame.count
+        lengths = (frame.count, lengths.0, lengths.1)
         return frame
     }
 }

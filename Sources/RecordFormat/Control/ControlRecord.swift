@@ -49,7 +49,11 @@ package enum ControlRecord: Sendable, Equatable {
 
     /// Reads a record of a control batch.
     package init(_ record: Record) throws(DecodeError) {
-        guard let key = record.key else { throw DecodeError(.unexpectedNull, at: 0) }
+        try self.init(key: record.key, value: record.value)
+    }
+
+    package init(key: Bytes?, value: Bytes?) throws(DecodeError) {
+        guard let key else { throw DecodeError(.unexpectedNull, at: 0) }
         var keyReader = ByteReader(key)
         let keyVersion = try keyReader.readInt16()
         guard keyVersion >= 0 else {
@@ -57,10 +61,10 @@ package enum ControlRecord: Sendable, Equatable {
         }
         let type = try keyReader.readInt16()
         guard (Kind.abort...Kind.voters).contains(type) else {
-            self = .unknown(type: type, value: record.value)
+            self = .unknown(type: type, value: value)
             return
         }
-        guard let value = record.value else { throw DecodeError(.unexpectedNull, at: 0) }
+        guard let value else { throw DecodeError(.unexpectedNull, at: 0) }
         var reader = ByteReader(value)
         let version = try reader.readInt16()
         guard version >= 0 else { throw DecodeError(.unsupportedVersion(Int(version)), at: 0) }

@@ -28,6 +28,12 @@ struct AppendedMarker: Sendable {
     /// If a power cut takes it, the next start ends the transaction (`TransactionRecovery`).
     var mayBeLost = false
 
+    /// Whether it counts as soon as it is appended. Without another replica it is synced unless it may be
+    /// lost: else a power cut could leave its transaction open for ever.
+    func isSettled(by result: AppendResult) -> Bool {
+        mayBeLost && !result.isFlushDue && !result.awaitsReplicas
+    }
+
     func batch(at now: Timestamp) throws(CompressionError) -> Bytes {
         var builder = RecordBatchBuilder(
             producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: -1),
@@ -148,16 +154,6 @@ extension Partition {
             }
             return .verified(token)
         }
-    }
-
-    /// As for records. A marker without another replica is synced unless it may be lost: else a power cut
-    /// could leave its transaction open for ever.
-    func whenAcknowledged(
-        _ marker: AppendedMarker, _ result: AppendResult,
-        _ body: @escaping @Sendable (Refusal?) -> Void
-    ) {
-        if marker.mayBeLost, !result.isFlushDue, !result.awaitsReplicas { return body(nil) }
-        whenAcknowledged(result, body)
     }
 
     private func knownProducer(_ id: ProducerID) throws(Refusal) -> KnownProducer? {

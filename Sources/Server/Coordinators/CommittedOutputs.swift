@@ -31,33 +31,20 @@ struct CommittedOutputs<Output: Sendable> {
         waiting.append(Waiting(output: output, end: end, flushed: flushEnd))
     }
 
-    /// Returns what may go now.
-    mutating func take(committed: Offset) -> [Output] {
-        self.committed = max(self.committed, committed)
-        return take()
-    }
+    mutating func note(committed: Offset) { self.committed = max(self.committed, committed) }
+    mutating func note(onDisk: Offset) { self.onDisk = max(self.onDisk, onDisk) }
 
-    mutating func take(onDisk: Offset) -> [Output] {
-        self.onDisk = max(self.onDisk, onDisk)
-        return take()
-    }
-
-    /// Gives up the oldest ones that are `late`.
-    mutating func takeLate(where late: (Output) -> Bool) -> [Output] {
-        var taken: [Output] = []
-        while let next = waiting.first, late(next.output) {
-            waiting.popFirst()
-            taken.append(next.output)
+    /// Takes out the oldest, if it may go now.
+    mutating func next() -> Output? {
+        guard let first = waiting.first, first.end <= committed, first.flushed <= onDisk else {
+            return nil
         }
-        return taken
+        return waiting.popFirst()?.output
     }
 
-    private mutating func take() -> [Output] {
-        var taken: [Output] = []
-        while let next = waiting.first, next.end <= committed, next.flushed <= onDisk {
-            waiting.popFirst()
-            taken.append(next.output)
-        }
-        return taken
+    /// Takes out the oldest, if it is late.
+    mutating func giveUpNext(if isLate: (Output) -> Bool) -> Output? {
+        guard let first = waiting.first, isLate(first.output) else { return nil }
+        return waiting.popFirst()?.output
     }
 }

@@ -165,7 +165,8 @@ extension ShardDriver where Shard: ~Copyable {
             do throws(Refusal) {
                 let result = try append(batch, .marker(marker))
                 shard?.replayEnd(of: marker.writer.id, isCommit: marker.isCommit)
-                partition.whenAcknowledged(marker, result, done)
+                if marker.isSettled(by: result) { return done(nil) }
+                partition.whenAcknowledged(result, done)
             } catch {
                 done(error)
             }
@@ -398,7 +399,9 @@ extension ShardDriver where Shard: ~Copyable {
         partition.whenOnDisk(result) { [self] refusal in
             steps.run { [self] in
                 if let refusal { return lost(refusal) }
-                deliver(answers.take(onDisk: end), orders.take(onDisk: end))
+                answers.note(onDisk: end)
+                orders.note(onDisk: end)
+                deliver()
             }
         }
     }
@@ -407,7 +410,9 @@ extension ShardDriver where Shard: ~Copyable {
         if answers.isEmpty && orders.isEmpty { return }
         // Once another broker leads, other records may be committed at the same offsets.
         if let committed = partition.highWatermark(leadingIn: epoch) {
-            deliver(answers.take(committed: committed), orders.take(committed: committed))
+            answers.note(committed: committed)
+            orders.note(committed: committed)
+            deliver()
         }
         if answers.isEmpty || commitTimer != nil { return }
         let (time, last) = (steps.now.adding(milliseconds: commitMilliseconds), lastAnswer)
@@ -415,17 +420,19 @@ extension ShardDriver where Shard: ~Copyable {
             commitTimer = nil
             let refusal = Refusal(
                 .coordinatorNotAvailable, "too few replicas have the records of \(Shard.subject)")
-            for one in answers.takeLate(where: { $0.number <= last }) {
+            while let one = answers.giveUpNext(if: { $0.number <= last }) {
                 waiting.removeValue(forKey: one.ticket)?(.failure(refusal))
             }
             sendCommitted()
         }
     }
 
-    private func deliver(_ answers: [Answered], _ orders: [Shard.Order]) {
-        for one in answers { waiting.removeValue(forKey: one.ticket)?(.success(one.answer)) }
+    private func deliver() {
+        while let one = answers.next() {
+            waiting.removeValue(forKey: one.ticket)?(.success(one.answer))
+        }
         // Each in a job of its own: thousands may be due at once.
-        for order in orders {
+        while let order = orders.next() {
             steps.run { [self, life] in if life == self.life { handleOrder(order, self) } }
         }
     }

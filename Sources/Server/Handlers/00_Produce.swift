@@ -29,6 +29,7 @@ internal import LogCore
 struct ProduceHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 3...13
     static let announcedVersions: ClosedRange<Int16> = 0...13
+    static let endsWithConnection = true
 
     let view: CurrentView
     let world: World

@@ -29,6 +29,7 @@ internal import Synchronization
 /// - Who asks twice for the same records may have found them damaged, so they are looked at.
 struct FetchHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 4...18
+    static let endsWithConnection = true
     /// A follower's first request names all that it follows, and must not wait for what clients ask.
     static let elementsOnLoop = 20_000
 

@@ -129,7 +129,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
         complete(payloads, meter.map { _ in AnswerErrors(response, version: version) })
     }
 
-    /// The client expects no response (acks=0).
+    /// The client expects no response (acks=0), or has gone.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func answerNothing() {
         if let usage { connection.mute(forMilliseconds: usage.delay()) }

@@ -14,6 +14,8 @@ protocol RequestHandler: Sendable {
     static var announcedVersions: ClosedRange<Int16> { get }
     /// Elements of arrays in a request that is carried out on the connection's loop: about a millisecond's work.
     static var elementsOnLoop: Int { get }
+    /// Whether a request that waits is given up when its connection closes. Others are `AbandonedRequests`.
+    static var endsWithConnection: Bool { get }
     /// Whether a short request has so long an answer that it belongs in the background, too.
     func isLarge(_ request: Request, version: Int16) -> Bool
     /// Takes out what the client may not do. By default the request knows.
@@ -28,6 +30,7 @@ protocol RequestHandler: Sendable {
 extension RequestHandler {
     static var announcedVersions: ClosedRange<Int16> { versions }
     static var elementsOnLoop: Int { 1000 }
+    static var endsWithConnection: Bool { false }
     func isLarge(_: Request, version _: Int16) -> Bool { false }
     static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
         request.restrict(to: access)
@@ -80,8 +83,7 @@ final class Route: Sendable {
             if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
                 return call.close("\(head.principal) is minutes beyond its producer_byte_rate")
             }
-            // These two end with their connection.
-            if head.apiKey != .produce, head.apiKey != .fetch, let abandoned = rules.abandoned {
+            if !Handler.endsWithConnection, let abandoned = rules.abandoned {
                 call.claim = abandoned.admit(
                     head.apiKey, contentBytes: call.requestBytes, on: connection)
                 if call.claim == nil {

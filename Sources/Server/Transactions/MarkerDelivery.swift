@@ -117,7 +117,7 @@ final class MarkerDelivery: @unchecked Sendable {
             if topic?.name != partition.topic {
                 topic = cluster.image.topic(named: partition.topic)
             }
-            switch topic?[partition.partition]?.leader {
+            switch topic?.leader(of: partition.partition) {
             case nil: gone.append(partition)
             case own?: here.append(partition)
             case let leader?: byLeader[leader, default: []].append(partition)

@@ -37,35 +37,46 @@ struct MarkerWriter: Sendable {
         guard marker.writer.id > .none, let batch = try? marker.batch(at: now) else {
             return done(partitions.map { _ in .invalidRequest })
         }
-        let gathered = Gathered(partitions.count, then: done)
+        var codes = [ErrorCode](repeating: .noError, count: partitions.count)
+        var waits: [(place: Int, wait: Wait)] = []
         for (place, id) in partitions.enumerated() {
-            // Each log writes its offset into the batch.
-            write(marker, batch.detached, to: id, in: cluster, at: now) {
-                gathered.put($0?.codeForCoordinator ?? .noError, at: place)
+            do throws(Refusal) {
+                // Each log writes its offset into the batch.
+                let wait = try write(marker, batch.detached, to: id, in: cluster, at: now)
+                if let wait { waits.append((place, wait)) }
+            } catch {
+                codes[place] = error.codeForCoordinator
             }
+        }
+        if waits.isEmpty { return done(codes) }
+        let gathered = Gathered<(Int, ErrorCode)>(waits.count) { [codes] late in
+            var codes = codes
+            for (place, code) in late { codes[place] = code }
+            done(codes)
+        }
+        for (index, (place, wait)) in waits.enumerated() {
+            wait { gathered.put((place, $0?.codeForCoordinator ?? .noError), at: index) }
         }
     }
 
+    /// Does the rest for a marker, and calls back once: when it is committed (nil), or will not be.
+    private typealias Wait = (@escaping @Sendable (Refusal?) -> Void) -> Void
+
+    /// Returns nil where the marker is committed.
     private func write(
         _ marker: AppendedMarker, _ batch: Bytes, to id: TopicPartition, in cluster: ClusterView,
-        at now: Timestamp,
-        _ done: @escaping @Sendable (Refusal?) -> Void
-    ) {
-        do throws(Refusal) {
-            let partition = try cluster.partition(id.topic, id.partition.rawValue)
-            if id.topic != CoordinatorTopic.offsets {
-                let result = try partition.append(
-                    batch, acks: -1, now: now,
-                    on: AppendTerms(transaction: .marker(marker)))
-                return partition.whenAcknowledged(marker, result, done)
-            }
+        at now: Timestamp
+    ) throws(Refusal) -> Wait? {
+        let partition = try cluster.partition(id.topic, id.partition.rawValue)
+        if id.topic == CoordinatorTopic.offsets {
             guard let driver = groups.driver(ofPartition: id.partition) else {
                 throw Refusal(.notCoordinator, "the groups of \(id) are not here yet")
             }
-            driver.appendMarker(batch, marker, done)
-        } catch {
-            done(error)
+            return { driver.appendMarker(batch, marker, $0) }
         }
+        let result = try partition.append(
+            batch, acks: -1, now: now, on: AppendTerms(transaction: .marker(marker)))
+        return marker.isSettled(by: result) ? nil : { partition.whenAcknowledged(result, $0) }
     }
 }
 

@@ -30,8 +30,9 @@ struct ProduceProofs: Sendable {
         for topic in request.topicData {
             let name = version >= 13 ? cluster.image.topic(topic.topicId)?.name : topic.name
             let replicas = name.map(cluster.partitions) ?? []
-            let proofs = topic.partitionData.enumerated().map {
-                part, data -> Result<TransactionProof, Refusal>? in
+            let proofs = topic.partitionData.indices.map {
+                part -> Result<TransactionProof, Refusal>? in
+                let data = topic.partitionData[part]
                 guard replicas.indices.contains(Int(data.index)),
                     let partition = replicas[Int(data.index)], partition.isLeading,
                     case .bytes(let bytes) = data.records,
@@ -48,6 +49,10 @@ struct ProduceProofs: Sendable {
                     try partition.proofNeeded(by: found, sequence: header.baseSequence)
                 }
                 if case .success(.verified) = proof {
+                    if asked.isEmpty {
+                        asked.reserveCapacity(topic.partitionData.count)
+                        askedPlaces.reserveCapacity(topic.partitionData.count)
+                    }
                     asked.append(partition.id)
                     askedPlaces.append((known.count, part))
                 }

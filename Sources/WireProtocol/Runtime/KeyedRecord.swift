@@ -7,6 +7,16 @@ package protocol KeyedRecordKey: VersionedMessage {
     static var recordType: Int16 { get }
 }
 
+extension KeyedRecordKey {
+    /// As it lies in the log, with its type.
+    package func encoded() -> Bytes {
+        var writer = ByteWriter()
+        writer.write(Self.recordType)
+        encode(into: &writer, version: 0)
+        return writer.finish()
+    }
+}
+
 /// A record in a coordinator's topic (`__consumer_offsets`, `__transaction_state`,
 /// `__share_group_state`).
 ///
@@ -35,13 +45,7 @@ extension KeyedRecord {
         return try Value(versionPrefixed: value)
     }
 
-    package func encodedKey() -> Bytes {
-        let key = key
-        var writer = ByteWriter()
-        writer.write(type(of: key).recordType)
-        key.encode(into: &writer, version: 0)
-        return writer.finish()
-    }
+    package func encodedKey() -> Bytes { key.encoded() }
 
     /// The value, or nil for a tombstone.
     ///
