@@ -176,7 +176,8 @@ import Testing
 
     @Test("of a producer without sequence numbers one marker stays, not each of its epoch")
     func markersWithoutSequences() throws {
-        let scene = try Scene.compacted()
+        // All in one segment: the last batch of each would stay, too.
+        let scene = try Scene.compacted(segmentBytes: 5000)
         let (_, log) = try scene.create()
         // As the group coordinator writes offsets within transactions.
         let producer = Writer(id: 9, sequence: -1, isTransactional: true)

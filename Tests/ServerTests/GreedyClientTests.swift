@@ -120,7 +120,8 @@ import Testing
         let taken = try (0..<270).count {
             try begin("\($0)" + String(repeating: "x", count: 32_000))
         }
-        #expect((250..<270).contains(taken))
+        // Seven eighths of the share: the rest is for the partitions of those that are known.
+        #expect((219..<236).contains(taken))
         #expect(try begin("known"))
         var list = ListTransactionsRequest()
         list.transactionalIdPattern = "k.*"
@@ -129,16 +130,6 @@ import Testing
         let known = TransactionalClient("known", timeout: 60_000, isSecondGeneration: false) { _ in
             try fixture.connect()
         }
-        #expect(try known.begin() == 0 && known.add("t", [0, 1, 2, 3]) == 0)
-        var more = AddPartitionsToTxnRequest()
-        var topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic()
-        (topic.name, topic.partitions) = ("t", [4])
-        (more.v3AndBelowTransactionalId, more.v3AndBelowTopics) = ("known", [topic])
-        (more.v3AndBelowProducerId, more.v3AndBelowProducerEpoch) = (
-            known.producer.id, known.producer.epoch
-        )
-        let answer = try client.call(more, version: 3).resultsByTopicV3AndBelow[0]
-            .resultsByPartition[0]
-        #expect(answer.partitionErrorCode == ErrorCode.coordinatorNotAvailable.rawValue)
+        #expect(try known.begin() == 0 && known.add("t", [0, 1, 2, 3, 4]) == 0)
     }
 }

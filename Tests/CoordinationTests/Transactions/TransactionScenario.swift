@@ -150,6 +150,14 @@ extension TransactionScenario {
         return try #require(result.producer)
     }
 
+    func producerInLastEpoch() throws -> TransactionalWriter {
+        var producer = try producer()
+        while producer.epoch.rawValue < .max - 1 {
+            producer = try #require(try begin(as: producer).producer)
+        }
+        return producer
+    }
+
     func add(
         _ partitions: [Int32], by producer: TransactionalWriter, to id: String = "t",
         clientVersion: Int16 = 0

@@ -78,10 +78,7 @@ struct TransactionShardTests {
     @Test("a fenced last epoch is followed by a new producer id")
     func fencedLastEpoch() throws {
         let world = TransactionScenario()
-        var producer = try world.producer()
-        while producer.epoch.rawValue < .max - 1 {
-            producer = try #require(try world.begin(as: producer).producer)
-        }
+        let producer = try world.producerInLastEpoch()
         #expect(try world.add([0], by: producer) == .noError)
         #expect(try world.begin().code == .concurrentTransactions)
         #expect(world.orders.first?.producer.epoch == ProducerEpoch(.max))
@@ -195,10 +192,7 @@ struct TransactionShardTests {
     @Test("from version 5 on, the end of the last epoch gives a new producer id")
     func laterExhausted() throws {
         let world = TransactionScenario()
-        var producer = try world.producer()
-        while producer.epoch.rawValue < .max - 1 {
-            producer = try #require(try world.begin(as: producer).producer)
-        }
+        let producer = try world.producerInLastEpoch()
         #expect(try world.add([0], by: producer) == .noError)
         let next = try #require(try world.end(.commit, by: producer, version: 5).producer)
         #expect(next.id != producer.id && next.epoch == ProducerEpoch(0))
@@ -213,10 +207,7 @@ struct TransactionShardTests {
     @Test("from version 5 on, who aborts after a time-out in the last epoch gets a new producer id")
     func timeoutInLastEpoch() throws {
         let world = TransactionScenario()
-        var producer = try world.producer()
-        while producer.epoch.rawValue < .max - 1 {
-            producer = try #require(try world.begin(as: producer).producer)
-        }
+        let producer = try world.producerInLastEpoch()
         #expect(try world.add([0], by: producer, clientVersion: 2) == .noError)
         world.pass(milliseconds: 80_000)
         world.writeMarkers()
