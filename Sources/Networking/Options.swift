@@ -26,6 +26,8 @@ package struct ConnectionOptions: Sendable {
     package var unansweredBytes = 16 << 20
     /// After the peer has ended its sending, replies still owed have so long to go out.
     package var lingerMilliseconds: Int64 = 10_000
+    /// Closing resets the connection. Else the system goes on sending what is left, for minutes where the peer is cut off.
+    package var resetsAtClose = false
     /// `SO_SNDBUF` and `SO_RCVBUF` (`socket.send.buffer.bytes`, `socket.receive.buffer.bytes`);
     /// below 1 the system sizes the buffer as it goes.
     package var sendBufferBytes = -1

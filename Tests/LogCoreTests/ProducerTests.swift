@@ -178,6 +178,23 @@ import Testing
         for id: Int64 in 0..<10 { #expect(try log.append(1, from: 0, by: id).duplicate) }
     }
 
+    @Test("many producers that have expired do not come back after a clean stop")
+    func expiredStayAway() throws {
+        let scene = try Scene { $0.producerExpirationMilliseconds = 1000 }
+        var (directory, log) = try scene.create()
+        for id: Int64 in 0..<100 { try log.append(1, from: 0, by: id) }
+        try directory.close()
+        // The snapshot at the log's end has them all, and no record follows.
+        (directory, log) = try scene.reopen()
+        #expect(try log.producerStates.count == 100)
+        scene.clock.advance(by: 1000)
+        directory.housekeeping(now: scene.now)
+        #expect(try log.producerStates.isEmpty)
+        try directory.close()
+        (directory, log) = try scene.reopen()
+        #expect(try log.producerStates.isEmpty)
+    }
+
     @Test("producers beyond the directory's memory are forgotten, and a deleted log gives it back")
     func sharedMemory() throws {
         let scene = try Scene()

@@ -222,6 +222,16 @@ struct ConnectionTests {
         #expect(fixture.ends.reasons == ["closed by the peer in the middle of a frame"])
     }
 
+    @Test(
+        "closing resets a connection whose options say so, and no other", arguments: [true, false])
+    func reset(isAsked: Bool) throws {
+        let fixture = try Fixture(
+            { $0.resetsAtClose = isAsked }, onFrame: { _, connection in connection.close("done") })
+        let client = try fixture.connect()
+        try client.write(framed([1]))
+        #expect(client.sawReset() == isAsked)
+    }
+
     @Test("an idle connection is closed, one that is owed a reply is not")
     func idle() throws {
         let fixture = try Fixture(

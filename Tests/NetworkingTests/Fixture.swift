@@ -217,6 +217,12 @@ final class RawClient {
         return try read(head.reduce(0) { $0 << 8 | Int($1) })
     }
 
+    /// Whether the peer reset the connection; waits for its end.
+    func sawReset() -> Bool {
+        var byte: UInt8 = 0
+        return unsafe recv(descriptor, &byte, 1, 0) < 0 && errno == ECONNRESET
+    }
+
     /// Whether the peer closed; waits for it.
     func sawEnd() -> Bool {
         var byte: UInt8 = 0

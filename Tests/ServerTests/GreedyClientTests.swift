@@ -120,8 +120,7 @@ import Testing
         let taken = try (0..<270).count {
             try begin("\($0)" + String(repeating: "x", count: 32_000))
         }
-        // Seven eighths of the share: the rest is for the partitions of those that are known.
-        #expect((219..<236).contains(taken))
+        #expect((250..<270).contains(taken))
         #expect(try begin("known"))
         var list = ListTransactionsRequest()
         list.transactionalIdPattern = "k.*"

@@ -399,6 +399,15 @@ struct TransactionTests {
         try eventually { try answer() == .noError }
     }
 
+    @Test("no client brings the brokers' own topics into its transaction", arguments: [1, 2])
+    func internalTopic(generation: Int) throws {
+        let producer = producer(generation: generation)
+        #expect(try producer.begin() == 0)
+        let code: ErrorCode = generation == 1 ? .topicAuthorizationFailed : .invalidTopicException
+        #expect(try producer.send(["x"], to: "__transaction_state") == code.rawValue)
+        #expect(try producer.end(commit: true) == ErrorCode.invalidTxnState.rawValue)
+    }
+
     @Test("a partition that does not exist keeps the others out, too")
     func unknownPartition() throws {
         let producer = producer()

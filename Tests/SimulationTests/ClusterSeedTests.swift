@@ -12,8 +12,8 @@ struct ClusterSeedTests {
 
     /// Where random runs find it out soon, with a seed that did; `BrokenReplicationTests` has the others.
     private static let findings: [(Sabotage, first: UInt64)] = [
-        (.endAsWatermark, 1), (.lonelyAcknowledgement, 14), (.unawaitedMember, 98),
-        (.formerProgress, 24), (.anonymousCopies, 5), (.uncomparedLogs, 10), (.presumedProgress, 1),
+        (.endAsWatermark, 1), (.lonelyAcknowledgement, 16), (.unawaitedMember, 98),
+        (.formerProgress, 40), (.anonymousCopies, 5), (.uncomparedLogs, 12), (.presumedProgress, 1),
         (.ignoredMinimum, 1),
     ]
 

@@ -19,10 +19,8 @@ struct TransactionSeedTests {
     /// A seed that is quick to find it.
     private static func firstSeed(of sabotage: Sabotage) -> UInt64 {
         switch sabotage {
-        case .unverifiedTransactions: 2
-        case .forgottenTransactions: 5
-        case .keptEpoch: 8
-        case .offsetsOutside: 9
+        case .unverifiedTransactions: 5
+        case .forgottenTransactions, .keptEpoch, .offsetsOutside: 9
         default: 1
         }
     }

@@ -7,7 +7,7 @@ extension TransactionShard {
     ///
     /// | state | request | result |
     /// |---|---|---|
-    /// | unknown id | any | a new producer id; COORDINATOR_NOT_AVAILABLE while memory is nearly used up |
+    /// | unknown id | any | a new producer id; COORDINATOR_NOT_AVAILABLE while memory is used up |
     /// | `ending` | any | CONCURRENT_TRANSACTIONS |
     /// | `ongoing` | no producer, or the present one with any epoch | it is fenced and its transaction aborted; CONCURRENT_TRANSACTIONS, so that the client comes again |
     /// | `empty`, `ended` | no producer, or the present one | the next epoch, or a new producer id where there is none |
@@ -25,7 +25,7 @@ extension TransactionShard {
         do throws(Refusal) {
             let asked = try check(request)
             guard let entry = entries[id] else {
-                if memory.isNearlyUsedUp { return lacksMemory(for: "new transactional ids", call) }
+                if memory.isUsedUp { return lacksMemory(for: "new transactional ids", call) }
                 guard let spare else { return needsProducerID(call) }
                 let first = TransactionalProducer(
                     id: spare, timeout: request.transactionTimeoutMs, at: now)

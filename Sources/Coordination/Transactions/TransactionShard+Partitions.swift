@@ -27,7 +27,10 @@ extension TransactionShard {
             }
             let next = entry.producer.adding(
                 partitions, clientVersion: clientVersion, at: call.now.wall)
-            if next.partitionCount > Self.fewPartitions, memory.isUsedUp {
+            if next.partitionCount > Self.fewPartitions, memory.isUsedUp,
+                partitionCount - entry.producer.partitionCount + next.partitionCount
+                    > Self.sparePartitions
+            {
                 return lacksMemory(for: "transactions of many partitions", call)
             }
             return [

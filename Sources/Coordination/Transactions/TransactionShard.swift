@@ -59,14 +59,17 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
     private var lastOrder: UInt64 = 0
     private var isActive = false
     let memory: MemoryAllowance
-    static let fewPartitions = 4
+    static let (fewPartitions, sparePartitions) = (4, 2_000)
+    /// Of all its transactions.
+    private(set) var partitionCount = 0
     /// What its ids take of `memory`.
     private var taken = 0
     /// Until then the operator is not told again that memory is short.
     var nextWarning = MonotonicTime(nanoseconds: .min)
 
-    /// - Parameter memory: for the ids of all shards. While it is nearly used up, no new id is taken;
-    ///   while it is used up, transactions get `fewPartitions` at most.
+    /// - Parameter memory: for the ids of all shards. While it is used up, no new id is taken, and the
+    ///   shard's transactions get `sparePartitions` in all, or `fewPartitions` each. That may come about
+    ///   at any time, when the ids of another broker come here.
     package init(
         settings: TransactionSettings, memory: MemoryAllowance = MemoryAllowance(limit: .max),
         cluster: MetadataImage
@@ -123,18 +126,17 @@ extension TransactionShard {
         _ producer: TransactionalProducer?, of id: String, lastEpoch: ProducerEpoch
     ) {
         if case .ongoing = producer?.phase { ongoing.insert(id) } else { ongoing.remove(id) }
-        func size(_ producer: TransactionalProducer?) -> Int {
-            producer.map { id.utf8.count + 384 + 64 * $0.partitionCount } ?? 0
-        }
-        let sizeBefore = entries.update(id) { entry in
-            let before = size(entry.producer)
+        func size(partitions: Int?) -> Int { partitions.map { id.utf8.count + 384 + 64 * $0 } ?? 0 }
+        let before = entries.update(id) { entry in
+            let before = entry.producer.partitionCount
             if let producer { entry = Entry(producer: producer, lastEpoch: lastEpoch) }
             return before
         }
-        if sizeBefore == nil || producer == nil {
+        if before == nil || producer == nil {
             entries[id] = producer.map { Entry(producer: $0, lastEpoch: lastEpoch) }
         }
-        let bytes = size(producer) - (sizeBefore ?? 0)
+        partitionCount += (producer?.partitionCount ?? 0) - (before ?? 0)
+        let bytes = size(partitions: producer?.partitionCount) - size(partitions: before)
         taken += bytes
         memory.take(bytes)
     }

@@ -99,7 +99,15 @@ extension LogContents {
 
     /// Writes the producers' state as of the log's end, unless that was done.
     mutating func takeSnapshot() throws(FileError) {
-        if endOffset > producers.snapshotOffset { try writeSnapshot(at: endOffset) }
+        if endOffset > producers.snapshotOffset { return try writeSnapshot(at: endOffset) }
+        // Else expired producers would come back at the next start, and take the memory of other logs' living ones.
+        guard producers.hasShrunk, snapshots.last == endOffset else { return }
+        // In one step: nothing else may tell of the other producers any more.
+        try files.replace(
+            path(LogFileName.name(endOffset, .snapshot)),
+            with: ProducerSnapshot.encode(producers.sorted))
+        producers.hasShrunk = false
+        hasUnsyncedNames = true
     }
 
     /// Writes the producers' state as of `offset`, which is after all earlier snapshots.
@@ -108,6 +116,7 @@ extension LogContents {
         let file = try files.open(path, .replace)
         try file.write(ProducerSnapshot.encode(producers.sorted), at: 0)
         producers.snapshotOffset = offset
+        producers.hasShrunk = false
         if snapshots.last != offset { snapshots.append(offset) }
         unsyncedSnapshots.append(offset)
         hasUnsyncedNames = true

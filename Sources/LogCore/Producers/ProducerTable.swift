@@ -13,6 +13,8 @@ struct ProducerTable: Sendable {
     private(set) var transactions = TransactionTable()
     /// Where the newest snapshot was taken.
     var snapshotOffset: Offset = .none
+    /// Producers of a table that is not small have expired since then.
+    var hasShrunk = false
     var limit: Int
 
     private let memory: MemoryAllowance
@@ -110,6 +112,7 @@ struct ProducerTable: Sendable {
             entry.transactionStart == nil && entry.lastHeard.rawValue <= oldest
         }
         if entries.contains(where: { isExpired($0.value) }) {
+            if entries.count > Self.fewCount { hasShrunk = true }
             entries = entries.filter { !isExpired($0.value) }
             account()
         }

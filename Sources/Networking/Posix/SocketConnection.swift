@@ -139,6 +139,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         home.requireCurrent()
         System.setOption(descriptor, level: CInt(IPPROTO_TCP), TCP_NODELAY, 1)
         System.setOption(descriptor, level: SOL_SOCKET, SO_KEEPALIVE, 1)
+        if options.resetsAtClose { System.resetAtClose(descriptor) }
         if options.sendBufferBytes > 0 {
             System.setOption(descriptor, level: SOL_SOCKET, SO_SNDBUF, options.sendBufferBytes)
         }

@@ -112,6 +112,12 @@ enum System {
         unsafe setsockopt(socket, level, option, &value, socklen_t(MemoryLayout<CInt>.size))
     }
 
+    static func resetAtClose(_ socket: CInt) {
+        var none = linger(l_onoff: 1, l_linger: 0)
+        unsafe setsockopt(
+            socket, SOL_SOCKET, SO_LINGER, &none, socklen_t(MemoryLayout<linger>.size))
+    }
+
     /// The address a socket is bound to.
     static func localAddress(_ socket: CInt) -> SocketAddress {
         var storage = sockaddr_storage()

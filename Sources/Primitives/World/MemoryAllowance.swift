@@ -12,7 +12,4 @@ public final class MemoryAllowance: Sendable {
     public func take(_ bytes: Int) { taken.add(bytes, ordering: .relaxed) }
 
     public var isUsedUp: Bool { taken.load(ordering: .relaxed) > limit }
-
-    /// More than seven eighths are taken: for who leaves the rest to others.
-    public var isNearlyUsedUp: Bool { taken.load(ordering: .relaxed) > limit - limit / 8 }
 }

@@ -9,6 +9,7 @@ struct Coordinators: Sendable {
     let markerWriter: MarkerWriter
     let verifier: TransactionVerifier
     let markers: MarkerDelivery
+    private let peers: (markers: PeerDirectory, verifier: PeerDirectory)
 
     init(
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
@@ -25,13 +26,15 @@ struct Coordinators: Sendable {
             },
             handleOrder: { _, _ in })
         markerWriter = MarkerWriter(view: view, groups: groups, clock: world.clock)
-        func peers(_ use: String) -> PeerDirectory {
+        func directory(_ use: String) -> PeerDirectory {
             PeerDirectory(
                 view: view, listener: configuration.interBrokerListenerName, network: network,
                 loop: loops[0], clientID: "apus-\(use)-\(configuration.nodeID)")
         }
+        // Answers to markers wait for followers, and those behind them with them.
+        peers = (directory("markers"), directory("transactions"))
         let markers = MarkerDelivery(
-            own: configuration.nodeID, view: view, writer: markerWriter, peers: peers("markers"),
+            own: configuration.nodeID, view: view, writer: markerWriter, peers: peers.markers,
             log: world.log)
         self.markers = markers
         let limits = configuration.transactions
@@ -39,16 +42,17 @@ struct Coordinators: Sendable {
             configuration.transactionsTopic, view: view, loops: loops, world: world,
             make: { TransactionShard(settings: limits, memory: idMemory, cluster: $0) },
             handleOrder: { markers.deliver($0, for: $1) })
-        // Answers to markers wait for followers, and those behind them with them.
         verifier = TransactionVerifier(
             own: configuration.nodeID, view: view, transactions: transactions,
-            peers: peers("transactions"), memory: memory?.unverified ?? .max)
+            peers: peers.verifier, memory: memory?.unverified ?? .max)
     }
 
-    /// See `ShardSet.apply`.
+    /// After each new view; see `ShardSet.apply`.
     func apply() {
         groups.apply()
         transactions.apply()
+        peers.markers.giveUpFenced()
+        peers.verifier.giveUpFenced()
     }
 
     /// Refuses everyone who waits: the broker stops.

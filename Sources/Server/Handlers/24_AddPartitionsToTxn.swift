@@ -3,7 +3,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// AddPartitionsToTxn, versions 0 to 5: a client names the partitions that its transaction is going to
-/// write to. Where one of them does not exist, none is added.
+/// write to. Where one of them does not exist, or is of the brokers' own topics, none is added.
 ///
 /// From 4 on (KIP-890) brokers ask, for many transactions at once, whether these have partitions that the
 /// brokers lead, or add them.
@@ -25,9 +25,10 @@ struct AddPartitionsToTxnHandler: RequestHandler {
         let cluster = view.now
         let topics = request.v3AndBelowTopics
         let partitions = topics.flatMap(\.all)
-        if !topics.allSatisfy({ $0.exists(in: cluster) }) {
+        if !topics.allSatisfy({ $0.exists(in: cluster) && !InternalTopics.contains($0.name) }) {
             return call.answer(
                 AddPartitionsToTxnResponse(topics) { partition in
+                    if InternalTopics.contains(partition.topic) { return .topicAuthorizationFailed }
                     let isThere = cluster.image.partition(partition) != nil
                     return isThere ? .operationNotAttempted : .unknownTopicOrPartition
                 })

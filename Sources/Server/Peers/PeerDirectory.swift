@@ -32,9 +32,28 @@ final class PeerDirectory: @unchecked Sendable {
         let address = Endpoint(host: known.host, port: known.port)
         if let link = links[broker], link.endpoint == address { return link }
         links[broker]?.close()
-        let link = PeerLink(to: address, network: network, loop: loop, clientID: clientID)
+        // A marker that came late could end the next transaction of a client without KIP-890.
+        let link = PeerLink(
+            to: address, network: network, loop: loop, clientID: clientID, resetsAtClose: true)
         links[broker] = link
         return link
+    }
+
+    /// As `link(to:)`; nil too where the broker is fenced, and so leads nothing.
+    func link(toLeader broker: BrokerID) -> PeerLink? { mayLead(broker) ? link(to: broker) : nil }
+
+    /// Fails what waits for brokers that are fenced or taken out: one that is frozen or cut off would never
+    /// answer, and others lead its partitions now. From any thread, after a new view.
+    func giveUpFenced() {
+        loop.execute { [self] in
+            for broker in links.keys.sorted() where !mayLead(broker) {
+                links.removeValue(forKey: broker)?.close()
+            }
+        }
+    }
+
+    private func mayLead(_ broker: BrokerID) -> Bool {
+        view.now.image.broker(broker)?.isFenced == false
     }
 
     func close() {

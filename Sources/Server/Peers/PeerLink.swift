@@ -61,6 +61,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     private let network: PeerNetwork
     private let loop: any EventLoop
     private let clientID: String
+    private let resetsAtClose: Bool
     private var state = State.closed
     /// The versions that the node knows.
     private var known: [APIKey: ClosedRange<Int16>] = [:]
@@ -75,10 +76,14 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     /// Nobody listened there when it was last tried.
     private(set) var isRefused = false
 
-    /// - Parameter loop: of the network; nil for its first.
+    /// - Parameters:
+    ///   - loop: of the network; nil for its first.
+    ///   - resetsAtClose: for requests that must not arrive long after they have failed.
     init(
-        to endpoint: Endpoint, network: PeerNetwork, loop: (any EventLoop)? = nil, clientID: String
+        to endpoint: Endpoint, network: PeerNetwork, loop: (any EventLoop)? = nil, clientID: String,
+        resetsAtClose: Bool = false
     ) {
+        self.resetsAtClose = resetsAtClose
         self.endpoint = endpoint
         self.network = network
         self.clientID = clientID
@@ -153,6 +158,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         // That bounds what a server owes; what this node wants to say has a bound of its own.
         options.unsentBytes = .max
         options.tls = network.tls
+        options.resetsAtClose = resetsAtClose
         network.sockets.connect(
             to: endpoint, on: loop, options: options,
             timeoutMilliseconds: Self.connectMilliseconds,

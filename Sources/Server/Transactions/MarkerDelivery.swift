@@ -15,7 +15,7 @@ typealias TransactionCoordinator = ShardSet<TransactionShard>
 /// One request a leader is under way, with the first of what came while the last one was: markers of many
 /// transactions travel together, and those of a very wide one apart. States of a marker in one partition:
 /// *waiting* for its leader's last request to be answered; *sent*; *resting*, after an error, where nobody
-/// leads, or where its leader has failed to answer, until it is sent to the leader of that moment. It ends
+/// leads, or where its leader has failed to answer or is fenced, until it is sent to the leader of that moment. It ends
 /// when it is written, when its partition is no more, and when its shard is given up or another coordinator
 /// has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears of partitions that are done.
 ///
@@ -178,7 +178,9 @@ final class MarkerDelivery: @unchecked Sendable {
             waiting[leader] = nil
             return
         }
-        guard let link = peers.link(to: leader) else { return answered(nil, by: leader, parcels) }
+        guard let link = peers.link(toLeader: leader) else {
+            return answered(nil, by: leader, parcels)
+        }
         busy.insert(leader)
         link.call(WriteTxnMarkersRequest(parcels.map(\.marker)), within: Self.limit) { [self] in
             answered(try? $0.get(), by: leader, parcels)

@@ -9,7 +9,7 @@ struct ProduceProofs: Sendable {
     typealias Place = (topic: Int, part: Int)
 
     /// By place; empty without a transactional id. nil where a batch cannot be read, or its partition is not
-    /// led here: it is refused for that.
+    /// led here or not for clients: it is refused for that.
     private var known: [[Result<TransactionProof, Refusal>?]] = []
     /// Of the question's partitions.
     private var askedPlaces: [Place] = []
@@ -29,7 +29,8 @@ struct ProduceProofs: Sendable {
         var asked: [TopicPartition] = []
         for topic in request.topicData {
             let name = version >= 13 ? cluster.image.topic(topic.topicId)?.name : topic.name
-            let replicas = name.map(cluster.partitions) ?? []
+            let replicas =
+                name.map { InternalTopics.contains($0) ? [] : cluster.partitions(of: $0) } ?? []
             let proofs = topic.partitionData.indices.map {
                 part -> Result<TransactionProof, Refusal>? in
                 let data = topic.partitionData[part]

@@ -112,7 +112,7 @@ struct TransactionVerifier: Sendable {
             return answer(question.all(.coordinatorNotAvailable))
         }
         peers.loop.execute {
-            guard let link = peers.link(to: coordinator) else {
+            guard let link = peers.link(toLeader: coordinator) else {
                 return answer(question.all(.coordinatorNotAvailable))
             }
             link.call(

@@ -218,16 +218,21 @@ struct TransactionShardTests {
         #expect(try world.add([0], by: next) == .noError)
     }
 
-    @Test("when memory is short, new ids are refused first, and the operator is told once")
+    @Test(
+        "without memory new ids and very wide transactions are refused, and the operator is told once"
+    )
     func shortOfMemory() throws {
         let world = TransactionScenario(memory: 16_000)
         let producer = try world.producer()
         let codes = try (0..<50).map { try world.begin("id \($0)").code }
         #expect(codes.first == .noError && codes.last == .coordinatorNotAvailable)
         #expect(world.notes.count == 1 && world.notes[0].contains("memory.max"))
-        #expect(try world.add(Array(0..<10), by: producer) == .noError)
-        #expect(try world.add(Array(10..<50), by: producer) == .noError)
-        #expect(try world.add([50], by: producer) == .coordinatorNotAvailable)
+        #expect(try world.add(Array(0..<1400), by: producer) == .noError)
+        #expect(try world.add(Array(0..<1500), by: producer) == .noError)
+        #expect(try world.add(Array(1500..<2500), by: producer) == .coordinatorNotAvailable)
+        #expect(try world.end(.abort, by: producer).code == .noError)
+        world.writeMarkers()
+        #expect(try world.add(Array(1500..<2500), by: producer) == .noError)
     }
 
     @Test("a transaction has ended when its last partition has the marker")

@@ -19,6 +19,9 @@ SETTINGS = {
     "transaction.state.log.min.isr": "1",
 }
 
+#: Seconds. A request with markers is given up after 30.
+BEFORE_GIVING_UP = 25
+
 
 def insist(connection, api, request) -> dict:
     """Asks until the answer has no error."""
@@ -98,12 +101,12 @@ class Scene:
         for producer in producers:
             self.ask("EndTxn", 3, committed=True, **producer)
 
-    def require_ended(self, count):
+    def require_ended(self, count, seconds=30):
         def states():
             listed = self.ask("ListTransactions", 0)["transactionStates"]
             return dict(Counter(one["transactionState"] for one in listed))
 
-        require("transactions", {"CompleteCommit": count}, states)
+        require("transactions", {"CompleteCommit": count}, states, seconds)
 
 
 @case("frozen: more markers wait for a leader than it reads in one request", own_process=True)
@@ -122,9 +125,19 @@ def unregistered(context: Context):
         scene = Scene(cluster, partitions=3, replicas=2)
         scene.commit_while_leader_is_frozen(1100)
         scene.ask("UnregisterBroker", 0, brokerId=scene.leader_id)
+        scene.require_ended(1100, BEFORE_GIVING_UP)
         scene.leader.kill()
-        scene.require_ended(1100)
         scene.leader.start()
+
+
+@case("frozen: markers for a leader that is fenced go to the next one at once", own_process=True)
+def fenced(context: Context):
+    brief = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
+    with context.own_cluster(SETTINGS | brief) as cluster:
+        scene = Scene(cluster, partitions=1, replicas=2)
+        scene.commit_while_leader_is_frozen(1)
+        scene.require_ended(1, BEFORE_GIVING_UP)
+        scene.leader.process.send_signal(signal.SIGCONT)
 
 
 @case("frozen: records that wait for their coordinator stay within memory.max", own_process=True)
@@ -271,16 +284,16 @@ def away_from_compaction(context: Context):
             writer = (transaction["producerId"], transaction["producerEpoch"], sequence)
             put(value, value, "id", attributes=16, producer=writer)
 
-        def compact():
-            """Three rounds of the leader: for a transaction's records, its marker's horizon, the marker."""
+        def compact(*nodes):
+            """Three rounds of each: for a transaction's records, its marker's horizon, the marker."""
             for _ in range(3):
                 offset = put(b"filler", b"filler")
 
                 def is_clean():
                     put(b"filler", b"filler")
-                    return (checkpoint(first, "cleaner-offset-checkpoint") or 0) > offset
+                    return all((checkpoint(node, "cleaner-offset-checkpoint") or 0) > offset for node in nodes)
 
-                require("the leader has compacted", True, is_clean)
+                require("they have compacted", True, is_clean)
 
         def values(node):
             return [value for value in committed(node.address, "t")[0] if value != b"filler"]
@@ -293,11 +306,12 @@ def away_from_compaction(context: Context):
         scene.ask("EndTxn", 3, committed=False, **transaction)
         put_in(scene.begin("id", transaction), 1, b"committed")
         scene.ask("EndTxn", 3, committed=True, **transaction)
-        compact()
+        compact(first)
 
         second.start()
         require("replicas in sync", 2, lambda: len(scene.first_partition()["isrNodes"]))
-        compact()
+        # Once the first is away, the second keeps the tombstone for it.
+        compact(first, second)
         require("values, now that all have the deletion", [b"committed"], lambda: values(first))
         first.stop()
         require("the leader", scene.other_id, lambda: scene.first_partition()["leaderId"])
