@@ -20,7 +20,7 @@ package struct TopicImage: Equatable, Sendable {
         position(of: index).map { partitions[$0] }
     }
 
-    /// nil where there is no such partition; `.none` where nobody leads it.
+    /// nil where there is no such partition; `BrokerID.none` where nobody leads it.
     package func leader(of index: PartitionIndex) -> BrokerID? {
         position(of: index).map { partitions[$0].leader }
     }

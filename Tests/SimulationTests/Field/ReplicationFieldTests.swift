@@ -24,6 +24,9 @@ struct ReplicationFieldTests {
             }
         }
         #expect(try field.partition().isr == [BrokerID(last)])
+        try field.until("the leader has heard of it") {
+            field.node(last).image?.partition(ClusterField.partition)?.isr == [BrokerID(last)]
+        }
         // Nobody was promised that this stays.
         #expect(try field.produce(field.records(90..<95), to: last, acks: 1)?.code == .noError)
         #expect(try field.produce(field.records(95..<96), to: last)?.code == .notEnoughReplicas)
