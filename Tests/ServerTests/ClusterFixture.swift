@@ -156,7 +156,8 @@ final class ClusterFixture {
     }
 
     func connect(to number: Int) throws -> TestClient {
-        let node = try #require(nodes[number])
+        // No failure by itself: stale metadata may name a node that is gone, and its caller asks again.
+        guard let node = nodes[number] else { throw FixtureError("node \(number) does not run") }
         return try TestClient(port: node.listeners[0].port)
     }
 }
