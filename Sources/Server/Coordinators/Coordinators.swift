@@ -31,7 +31,7 @@ struct Coordinators: Sendable {
                 view: view, listener: configuration.interBrokerListenerName, network: network,
                 loop: loops[0], clientID: "apus-\(use)-\(configuration.nodeID)")
         }
-        // Answers to markers wait for followers, and those behind them with them.
+        // Two connections: answers to markers wait for followers, and would hold up later answers.
         peers = (directory("markers"), directory("transactions"))
         let markers = MarkerDelivery(
             own: configuration.nodeID, view: view, writer: markerWriter, peers: peers.markers,
