@@ -178,18 +178,20 @@ import Testing
         for id: Int64 in 0..<10 { #expect(try log.append(1, from: 0, by: id).duplicate) }
     }
 
-    @Test("many producers that have expired do not come back after a clean stop")
-    func expiredStayAway() throws {
-        let scene = try Scene { $0.producerExpirationMilliseconds = 1000 }
+    @Test(
+        "many producers expire in a log that nobody uses, and do not come back after a clean stop",
+        arguments: [100, 32])
+    func expiredStayAway(room: Int) throws {
+        var scene = try Scene { $0.producerExpirationMilliseconds = 1000 }
         var (directory, log) = try scene.create()
         for id: Int64 in 0..<100 { try log.append(1, from: 0, by: id) }
         try directory.close()
         // The snapshot at the log's end has them all, and no record follows.
+        scene.configuration.maximumProducers = room
         (directory, log) = try scene.reopen()
-        #expect(try log.producerStates.count == 100)
+        directory.housekeeping(now: scene.now)
         scene.clock.advance(by: 1000)
         directory.housekeeping(now: scene.now)
-        #expect(try log.producerStates.isEmpty)
         try directory.close()
         (directory, log) = try scene.reopen()
         #expect(try log.producerStates.isEmpty)

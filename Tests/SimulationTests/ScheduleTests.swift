@@ -1,4 +1,6 @@
+import ApusPrimitives
 import ApusSimulation
+import LogCore
 import Testing
 
 @Suite("Power lost at every moment")
@@ -18,6 +20,24 @@ struct ScheduleTests {
         }
         let told = failures.prefix(3).joined(separator: "\n")
         #expect(failures.isEmpty, "\(failures.count): \(told)")
+    }
+
+    /// A schedule's own check lets a log forget a producer whose batches were all deleted.
+    @Test("a transaction stays open while the one snapshot that tells of it is replaced")
+    func replacedSnapshot() throws {
+        let schedule = try #require(LogSchedule.all.first { $0.name == "expired-producers" })
+        var counts: Set<Int> = []
+        for cut in try schedule.cuts() {
+            for survival in [Survival.nothing, .names, .everything] {
+                let scene = LogScene(
+                    cut.disk.after(survival), ledger: cut.ledger, configuration: LogConfiguration())
+                #expect(try scene.open() == .done)
+                let producers = try #require(scene.directory?.logs.first).producerStates
+                #expect(producers.first?.transactionStart == .zero)
+                counts.insert(producers.count)
+            }
+        }
+        #expect(counts == [71, 1])
     }
 
     @Test(

@@ -73,7 +73,8 @@ extension Log {
     }
 
     /// Forgets what was learnt of a log that is still as a clean stop left it, and closes its
-    /// files: the next call learns it again.
+    /// files: the next call learns it again. A log with many producers stays open, or they would never
+    /// expire: each opening counts them as heard of then.
     ///
     /// - Parameter next: returns when housekeeping is due again.
     func closeIfUnchanged(
@@ -84,7 +85,8 @@ extension Log {
                 // A round of cleaning has files of its own there, which the next opening would
                 // remove.
                 guard let found = state.found, state.contents?.version == found,
-                    state.contents?.isOnDisk == true, !isBeingCleaned
+                    state.contents?.isOnDisk == true, state.contents?.producers.isSmall == true,
+                    !isBeingCleaned
                 else { return }
                 let until = try next(&state.contents!, state.configuration)
                 state.highWatermarkBefore = state.contents?.highWatermark

@@ -13,7 +13,7 @@ struct ProducerTable: Sendable {
     private(set) var transactions = TransactionTable()
     /// Where the newest snapshot was taken.
     var snapshotOffset: Offset = .none
-    /// Producers of a table that is not small have expired since then.
+    /// Since then producers were forgotten for want of room, or have expired in a table that is not small.
     var hasShrunk = false
     var limit: Int
 
@@ -57,6 +57,9 @@ struct ProducerTable: Sendable {
             if let start = entry.transactionStart { transactions.begin(id, at: start) }
         }
     }
+
+    /// There are few producers, here and in the newest snapshot.
+    var isSmall: Bool { entries.count <= Self.fewCount && !hasShrunk }
 
     /// Another producer may open a transaction: those that have one are never forgotten.
     var hasRoomForTransaction: Bool { transactions.openCount < limit }
@@ -133,6 +136,7 @@ struct ProducerTable: Sendable {
         let silent = entries.filter { $0.value.transactionStart == nil }
             .sorted { ($0.value.recency, $0.key) < ($1.value.recency, $1.key) }
         for (id, _) in silent.prefix(entries.count / 16) { entries[id] = nil }
+        hasShrunk = true
         // A dictionary does not shrink by itself.
         if entries.count < entries.capacity / 4 {
             entries = Dictionary(uniqueKeysWithValues: sorted)

@@ -68,6 +68,25 @@ extension LogSchedule {
             try scene.must(scene.retain(log, bytes: 0))
             try scene.appendTransactional(log, ProducerID(1))
         },
+        LogSchedule(
+            "expired-producers",
+            "a clean stop replaces the snapshot that alone tells of an open transaction"
+        ) {
+            $0.producerExpirationMilliseconds = 1000
+        } prepare: { scene throws(Violation) in
+            try scene.begin()
+            try scene.appendTransactional(log, ProducerID(0))
+            // A snapshot with few producers is left as it is.
+            for id: Int64 in 1...70 {
+                try scene.must(scene.append(log, producer: ProducerID(id)))
+            }
+            try scene.must(scene.retain(log, bytes: 0))
+            try scene.must(scene.close())
+            try scene.must(scene.open(quietly: true))
+        } run: { scene throws(Violation) in
+            try scene.must(scene.keepHouse(after: 1000))
+            try scene.must(scene.close())
+        },
         LogSchedule("cursor-commit", "a topic, its settings and its cursors, through a store") {
             scene throws(Violation) in
             try scene.runCursors()
