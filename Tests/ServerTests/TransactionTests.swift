@@ -452,6 +452,12 @@ struct ClusterTransactionTests {
             isSecondGeneration: generation == 2,
             anyNode: { Int32(cluster.nodes.keys.min() ?? 1) },
             connect: { try cluster.connect(to: Int($0)) })
+        var hasEnded = false
+        // It has stalled in runs of the whole suite, and never alone.
+        defer {
+            let lines = cluster.log.all.joined(separator: "\n")
+            #expect(hasEnded, "the last produce got \(producer.lastProduced); the nodes:\n\(lines)")
+        }
         #expect(try producer.begin() == 0)
         var expected: [String] = []
         for round in 1...3 {
@@ -472,6 +478,7 @@ struct ClusterTransactionTests {
                 if commit { expected.append(value) }
             }
         }
+        hasEnded = true
         for partition in 0..<3 {
             try eventually {
                 let leader = try cluster.connect(to: 1).partitions(of: "t")[partition].leaderId

@@ -15,6 +15,8 @@ final class TransactionalClient {
     /// Some node that is there now.
     private let anyNode: () -> Int32
     private(set) var producer = TransactionalProducerID(id: -1, epoch: -1)
+    /// The last answer to a produce request, in words.
+    private(set) var lastProduced = "nothing"
     private var sequences: [TopicPartition: Int32] = [:]
 
     struct TransactionalProducerID: Equatable {
@@ -132,7 +134,9 @@ final class TransactionalClient {
             var request = produceRequest(topic, try builder.build(), partition: partition)
             request.transactionalId = id
             let answer = try leader.call(request, version: isSecondGeneration ? 12 : 9)
-            code = answer.responses[0].partitionResponses[0].errorCode
+            let part = answer.responses[0].partitionResponses[0]
+            code = part.errorCode
+            lastProduced = "error \(code) from \(place) (\(part.errorMessage ?? ""))"
             return !Self.passing.contains(code)
         }
         if code == 0 { sequences[place] = sequence + Int32(values.count) }
