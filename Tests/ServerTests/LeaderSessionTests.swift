@@ -1,3 +1,4 @@
+import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
@@ -189,4 +190,46 @@ extension FetchRequest {
         let other = try cluster.connect(to: leader).call(next(4), version: 12)
         #expect(other.errorCode == ErrorCode.fetchSessionIdNotFound.rawValue)
     }
+
+    @Test("bring the records of a partition whose election came while a request was read")
+    func electedMeanwhile() throws {
+        let (late, led) = (try LonePartition(), try LonePartition())
+        try late.elect(2, epoch: 6, followers: [1])
+        try led.elect(1, epoch: 6, followers: [2])
+        _ = try led.partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
+        // The request moves the high watermark of the second partition, when it has read the first.
+        let election = Election(of: late)
+        led.partition.park(election)
+        let fixture = try HandlerFixture(handler(for: ["late": late, "led": led]))
+        let client = try fixture.connect()
+        let opened = try client.call(
+            fetch(by: 2, [("late", 0), ("led", 1)], epoch: 0), version: 12)
+        try #require(late.partition.isLeading)
+        _ = try late.partition.append(batch(["y"]), acks: 1, now: PosixClock().wall())
+        let next = fetch(by: 2, [], session: opened.sessionId, epoch: 1)
+        let part = try client.call(next, version: 12).responses.first { $0.topic == "late" }
+        #expect((part?.partitions.first?.records?.count ?? 0) > 0)
+    }
+
+    private func handler(for topics: [String: LonePartition]) throws -> FetchHandler {
+        var replicas = LocalReplicas()
+        for (name, lone) in topics { replicas.partitions[name] = [lone.partition] }
+        let any = try #require(topics.values.first)
+        let view = CurrentView(
+            ClusterView(image: any.image, settings: any.settings, replicas: replicas))
+        let (polls, world) = (LongPolls(view), World.posix(log: CollectedLog()))
+        return FetchHandler(
+            view: view, sessions: FetchSessions(limit: 1) { _, _ in },
+            followers: FollowerSessions(
+                view: view, longPolls: polls, world: world, limit: 1, maxBytes: 1000
+            ) { _, _ in }, longPolls: polls, world: world, maxBytes: 1000)
+    }
+}
+
+/// Makes broker 1 the leader when it is woken. `@unchecked Sendable`: a `LonePartition` has constants only.
+private final class Election: PartitionWaiter, @unchecked Sendable {
+    private let lone: LonePartition
+
+    init(of lone: LonePartition) { self.lone = lone }
+    func wake(at _: Int) { try? lone.elect(1, epoch: 7, followers: [2]) }
 }

@@ -352,8 +352,8 @@ extension Partition {
     }
 
     /// Proposes that those replicas leave the in-sync set that lag for too long. Nobody waits for such
-    /// replicas any more that are not in it.
-    func checkLag() {
+    /// replicas any more that are not in it. Returns whether it has proposed that.
+    func checkLag() -> Bool {
         let (proposal, news) = state.withLock { state in
             let now = context.clock.monotonic()
             let proposal = state.role?.proposeLeaving(at: now)
@@ -362,6 +362,7 @@ extension Partition {
         }
         news.tell()
         if let proposal { context.propose(proposal, self) }
+        return proposal != nil
     }
 
     /// The controller has answered a proposal of the leader epoch.

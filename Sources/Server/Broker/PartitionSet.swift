@@ -94,12 +94,18 @@ final class PartitionSet: Sendable {
     /// Proposes that replicas leave the in-sync sets of this broker's partitions that lag for too long.
     func checkLag() {
         let now = view.now
+        var lagging: [TopicPartition] = []
         for topic in now.image.topics.values
         where topic.partitions.contains(where: { $0.isr.count > 1 }) {
-            for partition in now.ledPartitions(of: topic.name) {
-                partition?.checkLag()
+            for case let partition? in now.ledPartitions(of: topic.name) {
+                if partition.checkLag() { lagging.append(partition.id) }
             }
         }
+        if lagging.isEmpty { return }
+        world.log(
+            .warn,
+            "followers have lagged for longer than replica.lag.time.max.ms, and are to leave the in-sync "
+                + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
     /// Copies nothing more from other brokers.

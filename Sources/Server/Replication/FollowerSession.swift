@@ -13,6 +13,9 @@ internal import Synchronization
 ///
 /// The session stays parked with its partitions from request to request. It belongs to one connection.
 ///
+/// Invariant: it is parked with every quiet partition. Leaders change on another thread, so one and the same
+/// reading says where it parks and what becomes quiet.
+///
 /// `@unchecked Sendable`: used on its connection's loop only, but for `wake`; `woken` has a lock.
 final class FollowerSession: PartitionWaiter, @unchecked Sendable {
     private struct Entry {
@@ -177,10 +180,7 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         let places = open
         let reading = held.reading.reading(places.compactMap { entries[$0]?.target })
         var outcome = reading.read(isNews: isNews)
-        if park(at: places, outcome.sources) {
-            // Records that came before it was parked there woke nobody.
-            outcome = reading.read()
-        }
+        park(at: places, outcome.sources)
         let isEnough =
             isLast || outcome.isCutShort || outcome.byteCount >= reading.minBytes
             || outcome.data.contains { $0.errorCode != 0 }
@@ -191,16 +191,14 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         }
     }
 
-    /// Waits with partitions that are new. Returns whether there were any.
-    private func park(at places: [Int], _ sources: [Partition?]) -> Bool {
-        var hasParked = false
+    /// Waits with partitions that are new. They count as woken: what came since they were read told nobody.
+    private func park(at places: [Int], _ sources: [Partition?]) {
         for (place, source) in zip(places, sources) where entries[place]?.partition !== source {
             entries[place]?.partition?.unpark(self)
             source?.park(self, at: place, forEnd: true)
             entries[place]?.partition = source
-            if source != nil { hasParked = true }
+            if source != nil { wake(at: place) }
         }
-        return hasParked
     }
 
     private func answer(

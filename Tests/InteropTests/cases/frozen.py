@@ -140,6 +140,19 @@ def fenced(context: Context):
         scene.leader.process.send_signal(signal.SIGCONT)
 
 
+@case("frozen: a leader names the partition whose follower lags", own_process=True)
+def lagging(context: Context):
+    brief = {"replica.lag.time.max.ms": "1000", "broker.session.timeout.ms": "120000"}
+    with context.own_cluster(SETTINGS | brief) as cluster:
+        scene = Scene(cluster, partitions=1, replicas=2)
+        scene.produce(wire.batch([b"on both"]))
+        scene.other.process.send_signal(signal.SIGSTOP)
+        scene.produce(wire.batch([b"on one"]), acks=1)
+        line = "are to leave the in-sync replicas of t-0"
+        require("the warning", True, lambda: line in scene.leader.log_text())
+        scene.other.process.send_signal(signal.SIGCONT)
+
+
 @case("frozen: records that wait for their coordinator stay within memory.max", own_process=True)
 def unverified(context: Context):
     memory, produce = 128 << 20, API("Produce", 9)
