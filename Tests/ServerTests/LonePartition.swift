@@ -6,7 +6,7 @@ import Testing
 
 @testable import ApusServer
 
-/// The partition "t-0" without a broker around it. Broker 1 leads it in epoch 5.
+/// The partition "t-0" without a broker around it. Broker 1 leads it in epoch 5. Brokers 1 to 3 live.
 final class LonePartition {
     let image: MetadataImage
     let settings: BrokerConfiguration
@@ -34,25 +34,45 @@ final class LonePartition {
 
     deinit { removeTree(directory.path) }
 
-    /// - Parameter followers: all of them in sync.
-    func elect(_ leader: Int32, epoch: Int32, followers: [Int32] = []) throws {
-        let image = try Self.image(leader: leader, epoch: epoch, followers: followers)
+    /// - Parameters:
+    ///   - followers: those in sync.
+    ///   - lagging: the other replicas.
+    ///   - change: the partition epoch.
+    func elect(
+        _ leader: Int32, epoch: Int32, followers: [Int32] = [], lagging: [Int32] = [],
+        change: Int32 = 0
+    ) throws {
+        let image = try Self.image(
+            leader: leader, epoch: epoch, followers: followers, lagging: lagging, change: change)
         let topic = try #require(image.topic(named: "t"))
         partition.use(Partition.Leadership(topic.partitions[0]))
     }
 
-    private static func image(leader: Int32, epoch: Int32, followers: [Int32] = []) throws
-        -> MetadataImage
-    {
+    /// The follower says that it has all below the offset.
+    func fetch(by follower: Int32, from offset: Int64) throws {
+        _ = try partition.read(
+            by: FetchingFollower(id: BrokerID(follower), brokerEpoch: .none), from: Offset(offset),
+            lastEpoch: .none, logStart: .zero, maxBytes: 1000, minOneBatch: true, isNews: true)
+    }
+
+    private static func image(
+        leader: Int32, epoch: Int32, followers: [Int32] = [], lagging: [Int32] = [],
+        change: Int32 = 0
+    ) throws -> MetadataImage {
+        let brokers = (1...3 as ClosedRange<Int32>).map { id in
+            var broker = RegisterBrokerRecord()
+            (broker.brokerId, broker.fenced) = (id, false)
+            return MetadataRecord.registerBroker(broker)
+        }
         var topic = TopicRecord()
         (topic.name, topic.topicId) = ("t", TopicID(high: 1, low: 2))
         var partition = PartitionRecord()
         (partition.partitionId, partition.topicId) = (0, topic.topicId)
-        let all = [leader] + followers
-        (partition.replicas, partition.isr, partition.leader) = (all, all, leader)
-        (partition.leaderEpoch, partition.partitionEpoch) = (epoch, 0)
-        partition.directories = all.map { _ in UUID128(high: 3, low: 4) }
+        (partition.leader, partition.isr) = (leader, [leader] + followers)
+        partition.replicas = partition.isr + lagging
+        (partition.leaderEpoch, partition.partitionEpoch) = (epoch, change)
+        partition.directories = partition.replicas.map { _ in UUID128(high: 3, low: 4) }
         return try MetadataImage(clusterID: "c").applying(
-            [.topic(topic), .partition(partition)], at: .zero, epoch: .zero)
+            brokers + [.topic(topic), .partition(partition)], at: .zero, epoch: .zero)
     }
 }

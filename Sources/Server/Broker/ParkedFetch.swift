@@ -24,6 +24,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         let partition: Partition
         /// Where the fetch names it.
         let target: Int
+        let wasLeading: Bool
         /// What there was to read last.
         var byteCount: Int
     }
@@ -55,7 +56,9 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         self.longPolls = longPolls
         sources = outcome.sources.enumerated().compactMap { target, partition in
             partition.map {
-                Source(partition: $0, target: target, byteCount: outcome.byteCount(at: target))
+                Source(
+                    partition: $0, target: target, wasLeading: $0.isLeading,
+                    byteCount: outcome.byteCount(at: target))
             }
         }
         byteCount = outcome.byteCount
@@ -106,6 +109,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         if places.count == reading.plan.targets.count { return true }
         for place in places {
             let source = sources[place]
+            if source.wasLeading, !source.partition.isLeading { return true }
             do throws(Refusal) {
                 let slice = try reading.read(
                     reading.plan.targets[source.target], of: source.partition,

@@ -91,6 +91,9 @@ extension Partition {
         }
     }
 
+    /// The log's end may still go back, by what began in an earlier leader epoch: nothing may rest on it yet.
+    var isBeingCut: Bool { state.withLock { $0.isBeingCut } }
+
     /// Runs what waits for the disk without the lock, which loops take. Should this broker become the
     /// leader meanwhile, it takes no records before the end: they might be cut.
     private func changeSlowly(

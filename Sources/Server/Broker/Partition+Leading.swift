@@ -248,9 +248,12 @@ extension Partition {
 
     /// Whether no replica that lives has records before the offset any more, so that whoever leads next
     /// does not bring them back.
-    func isDeletedEverywhere(before start: Offset) -> Bool {
-        state.withLock { state in
-            state.role?.allBegin(at: start, mayJoin: context.mayJoin) ?? true
+    ///
+    /// - Throws: NOT_LEADER_OR_FOLLOWER once the epoch of the deletion is over: the next leader may have them.
+    func isDeletedEverywhere(before start: Offset, in epoch: LeaderEpoch) throws(Refusal) -> Bool {
+        try state.withLock { (state) throws(Refusal) in
+            guard let role = state.role, role.epoch == epoch else { throw notLeading }
+            return role.allBegin(at: start, mayJoin: context.mayJoin)
         }
     }
 
@@ -365,12 +368,16 @@ extension Partition {
         return proposal != nil
     }
 
-    /// The controller has answered a proposal of the leader epoch.
+    /// What the controller has not answered, and no metadata has ended.
+    var openProposal: LeaderRole.Proposal? { state.withLock { $0.role?.openProposal } }
+
+    /// The controller has answered. That counts only while the proposal is open: the metadata may have been
+    /// first, and the replicas of the next proposal must be waited for.
     func proposalAnswered(
-        _ answer: AlterPartitionResponse.PartitionData, in epoch: LeaderEpoch
+        _ answer: AlterPartitionResponse.PartitionData, to proposal: LeaderRole.Proposal
     ) {
         let news = state.withLock { state in
-            guard state.role?.epoch == epoch else { return News() }
+            guard state.role?.openProposal == proposal else { return News() }
             switch ErrorCode(rawValue: answer.errorCode) ?? .unknownServerError {
             // With fewer in sync, how many acks=all asks for must be known as the controller knows it: the metadata
             // says both.

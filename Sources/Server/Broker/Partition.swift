@@ -309,8 +309,7 @@ final class Partition: Sendable {
 
     /// Asks the controller again for what the object before this one has heard no answer to.
     func proposeAgain() {
-        let proposal = state.withLock { $0.role?.openProposal }
-        if let proposal { context.propose(proposal, self) }
+        if let proposal = openProposal { context.propose(proposal, self) }
     }
 
     private func endWaits(_ state: inout State, _ refusal: Refusal) -> News {

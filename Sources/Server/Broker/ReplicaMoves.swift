@@ -183,7 +183,8 @@ final class ReplicaMoves: Sendable {
             try Self.attempt { () throws(LogError) in try copy.flush() }
             if world.clock.monotonic() < end { break }
         }
-        var result = Result<Void, Failure>.failure(.isUnwanted)
+        // So it stays where the log is being cut now. The next attempt notices a partition that has gone.
+        var result = Result<Void, Failure>.failure(.isCut)
         publication.replaceLog(of: partition) { [self] in
             do throws(Failure) {
                 try fill(copy, from: source, for: target)

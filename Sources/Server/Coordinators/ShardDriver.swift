@@ -202,11 +202,12 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func load() {
-        let accepted = world.background.submit(to: .loading) { [self, cluster] in
+        guard case .loading = absence else { return }
+        let job: @Sendable () -> Void = { [self, cluster] in
             let result = Result { () throws(LogReadError) in try loader.load(in: cluster) }
             steps.run { [self] in loaded(result) }
         }
-        if accepted { return }
+        if !partition.isBeingCut, world.background.submit(to: .loading, job) { return }
         steps.schedule(at: steps.now.adding(milliseconds: 100)) { [self] in load() }
     }
 

@@ -7,7 +7,8 @@ internal import ApusWireProtocol
 ///
 /// Topics that are only compacted keep theirs. Segments that lie wholly below are removed by the
 /// housekeeping. The answer waits until the replicas that live have deleted the records, too, or
-/// `timeoutMs` is over. A partition that is named again is passed over.
+/// `timeoutMs` is over. Where the leader changes meanwhile, the client is to ask the next one. A partition
+/// that is named again is passed over.
 struct DeleteRecordsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 
@@ -40,12 +41,13 @@ struct DeleteRecordsHandler: RequestHandler {
                     guard asked.offset >= -1 else {
                         throw Refusal(.offsetOutOfRange, "cannot delete up to \(asked.offset)")
                     }
+                    let epoch = partition.leaderEpoch
                     let start = try partition.deleteRecords(before: Offset(asked.offset))
                     part.lowWatermark = start.rawValue
                     waits.append(
                         Wait(
                             topic: response.topics.count, part: answer.partitions.count,
-                            partition: partition, start: start))
+                            partition: partition, epoch: epoch, start: start))
                 } catch {
                     part.errorCode = error.code.rawValue
                 }
@@ -64,6 +66,7 @@ struct DeleteRecordsHandler: RequestHandler {
         let topic: Int
         let part: Int
         let partition: Partition
+        let epoch: LeaderEpoch
         let start: Offset
     }
 
@@ -74,20 +77,23 @@ struct DeleteRecordsHandler: RequestHandler {
         _ response: DeleteRecordsResponse, _ waits: [Wait], until deadline: MonotonicTime,
         _ call: Call<DeleteRecordsResponse>
     ) {
-        let open = waits.filter { !$0.partition.isDeletedEverywhere(before: $0.start) }
         let loop = call.connection.loop
-        if open.isEmpty || call.connection.isClosed { return call.answer(response) }
-        if loop.now < deadline {
-            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.pause)) {
-                conclude(response, open, until: deadline, call)
+        let isLast = loop.now >= deadline || call.connection.isClosed
+        var (response, open) = (response, [Wait]())
+        for wait in waits {
+            do throws(Refusal) {
+                if try wait.partition.isDeletedEverywhere(before: wait.start, in: wait.epoch) {
+                    continue
+                }
+                if isLast { throw Refusal(.requestTimedOut, "replicas still have the records") }
+                open.append(wait)
+            } catch {
+                response.topics[wait.topic].partitions[wait.part].errorCode = error.code.rawValue
             }
-            return
         }
-        var response = response
-        for wait in open {
-            response.topics[wait.topic].partitions[wait.part].errorCode =
-                ErrorCode.requestTimedOut.rawValue
+        if open.isEmpty { return call.answer(response) }
+        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.pause)) { [response, open] in
+            conclude(response, open, until: deadline, call)
         }
-        call.answer(response)
     }
 }

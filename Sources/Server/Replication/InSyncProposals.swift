@@ -44,6 +44,8 @@ final class InSyncProposals: Sendable {
     /// From any thread.
     func add(_ proposal: LeaderRole.Proposal, of partition: Partition) {
         let mustAsk = state.withLock { state in
+            // Another thread may have brought the next one already.
+            guard partition.openProposal == proposal else { return false }
             state.waiting[partition.id] = Entry(partition: partition, proposal: proposal)
             defer { state.isAsking = true }
             return !state.isAsking
@@ -103,7 +105,7 @@ final class InSyncProposals: Sendable {
         for entry in entries {
             let index = entry.partition.id.partition.rawValue
             if let answer = answers[entry.partition.topicID]?[index] {
-                entry.partition.proposalAnswered(answer, in: entry.proposal.leaderEpoch)
+                entry.partition.proposalAnswered(answer, to: entry.proposal)
             } else {
                 missing.append(entry)
             }

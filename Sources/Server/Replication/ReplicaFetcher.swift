@@ -168,6 +168,11 @@ final class ReplicaFetcher: @unchecked Sendable {
             putToRest(id, until: end)
             return nil
         }
+        // The leader would commit records that are about to go here.
+        if one.partition.isBeingCut {
+            putToRest(id, until: loop.now.adding(milliseconds: Self.pauses.lowerBound))
+            return nil
+        }
         let log = one.partition.log
         do throws(LogError) {
             return Position(

@@ -1,0 +1,152 @@
+import ApusCoordination
+import ApusNetworking
+import ApusPrimitives
+import ApusRecordFormat
+import ApusReplication
+import ApusWireProtocol
+import Dispatch
+import LogCore
+import Synchronization
+import Testing
+
+@testable import ApusServer
+
+/// Keeps each AlterPartition until the test answers it.
+private final class SlowController: ControllerAccess {
+    private typealias Answer = @Sendable (AlterPartitionResponse) -> Void
+    private let calls = Mutex<[(request: AlterPartitionRequest, answer: Answer)]>([])
+
+    func call<Request: ControllerRequest>(
+        _ request: Request, from _: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        guard let request = request as? AlterPartitionRequest else { return }
+        calls.withLock {
+            $0.append((request, { if let own = $0 as? Request.Response { answer(.success(own)) } }))
+        }
+    }
+
+    /// Answers the oldest. Returns who it wanted in sync.
+    @discardableResult func answer(_ code: ErrorCode) throws -> [Int32] {
+        let call = try #require(calls.withLock { $0.isEmpty ? nil : $0.removeFirst() })
+        let asked = call.request.topics[0].partitions[0]
+        var part = AlterPartitionResponse.PartitionData()
+        (part.errorCode, part.partitionEpoch) = (code.rawValue, asked.partitionEpoch + 1)
+        part.isr = asked.newIsrWithEpochs.map(\.brokerId)
+        var topic = AlterPartitionResponse.TopicData()
+        (topic.topicId, topic.partitions) = (call.request.topics[0].topicId, [part])
+        var response = AlterPartitionResponse()
+        response.topics = [topic]
+        call.answer(response)
+        return part.isr
+    }
+}
+
+/// Runs each job before `submit` returns.
+private struct AtOnce: BackgroundWork {
+    func submit(to _: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
+        job()
+        return true
+    }
+}
+
+/// The simulator has one thread, and so never puts these steps between each other.
+@Suite("Metadata that comes while something else is under way")
+final class CrossingTests {
+    private let lone: LonePartition
+    private let network: EventLoopGroup
+    private let controller = SlowController()
+    private let proposals: InSyncProposals
+    private var partition: Partition { lone.partition }
+
+    init() throws {
+        lone = try LonePartition()
+        network = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
+        proposals = InSyncProposals(
+            own: BrokerID(1), ownEpoch: { .none }, controller: controller, loop: network.loops[0])
+    }
+
+    deinit { network.shutdown(drainMilliseconds: 0) }
+
+    private func append() throws {
+        _ = try partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
+    }
+
+    /// Broker 2 is proposed, and the metadata has it in sync before the answer has come. Broker 3, which
+    /// lacks the last record, is proposed next. Returns the first proposal.
+    private func proposeTwice() throws -> LeaderRole.Proposal {
+        func propose(_ follower: Int32) throws -> LeaderRole.Proposal {
+            try lone.fetch(by: follower, from: 0)
+            let proposal = try #require(partition.openProposal)
+            proposals.add(proposal, of: partition)
+            return proposal
+        }
+        try lone.elect(1, epoch: 6, lagging: [2, 3])
+        let first = try propose(2)
+        try lone.elect(1, epoch: 6, followers: [2], lagging: [3], change: 1)
+        try append()
+        _ = try propose(3)
+        return first
+    }
+
+    @Test(
+        "a replica that is proposed is waited for, whatever the answer to an earlier proposal",
+        arguments: [ErrorCode.noError, .ineligibleReplica])
+    func lateAnswer(code: ErrorCode) throws {
+        _ = try proposeTwice()
+        try controller.answer(code)
+        try lone.fetch(by: 2, from: 1)
+        #expect(try partition.highWatermark == .zero)
+        try lone.fetch(by: 3, from: 1)
+        #expect(try partition.highWatermark == Offset(1))
+    }
+
+    @Test("a proposal that is handed in late does not take the place of the next one")
+    func lateProposal() throws {
+        proposals.add(try proposeTwice(), of: partition)
+        try controller.answer(.noError)
+        #expect(try controller.answer(.noError) == [1, 2, 3])
+    }
+
+    @Test("records do not count as deleted because their leader has changed", arguments: [1, 2])
+    func deletion(next: Int32) throws {
+        try lone.elect(1, epoch: 6, followers: [2])
+        try append()
+        try lone.fetch(by: 2, from: 1)
+        let start = try partition.deleteRecords(before: .none)
+        #expect(try !partition.isDeletedEverywhere(before: start, in: LeaderEpoch(6)))
+        try lone.elect(next, epoch: 7, followers: [3 - next])
+        let refusal = #expect(throws: Refusal.self) {
+            try partition.isDeletedEverywhere(before: start, in: LeaderEpoch(6))
+        }
+        #expect(refusal?.code == .notLeaderOrFollower)
+    }
+
+    @Test("a coordinator that is elected while its log is cut loads what is left")
+    func loadAfterCut() throws {
+        try append()
+        try lone.elect(2, epoch: 6, followers: [1])
+        let (log, machine) = (partition.log, World.posix(log: CollectedLog()))
+        let world = World(
+            clock: machine.clock, random: machine.random, files: machine.files,
+            background: AtOnce(), log: machine.log)
+        let loaded = Mutex<Offset?>(nil)
+        let loader = ShardLoader(log: log, world: world, pieceBytes: 1000) { image in
+            loaded.withLock { $0 = log.knownEndOffset }
+            return TransactionShard(settings: TransactionSettings(), cluster: image)
+        }
+        let steps = StepQueue(home: network.loops[0], among: network.loops, clock: world.clock)
+        try partition.cut(in: LeaderEpoch(6)) { _ in
+            try? lone.elect(1, epoch: 7, followers: [2])
+            ShardDriver(
+                of: partition, loader, steps: steps, compression: .none, cluster: lone.image
+            ) { _, _ in }.start()
+            let started = DispatchSemaphore(value: 0)
+            steps.run { started.signal() }
+            #expect(started.wait(timeout: .now() + 20) == .success)
+            return .zero
+        }
+        try eventually { loaded.withLock { $0 } != nil }
+        #expect(loaded.withLock { $0 } == .zero)
+    }
+}
