@@ -204,6 +204,8 @@ import Testing
         try cluster.start(broker: 1, rack: "a")
         try cluster.start(broker: 2, rack: "b")
         #expect(cluster.commit(cluster.machine.growInternalTopics()) == [name])
+        // More partitions it gets from nobody.
+        #expect(cluster.addPartitions(name, to: 99) == ErrorCode.invalidRequest.rawValue)
         for index in 0..<2 as Range<Int32> {
             #expect(try cluster.partition(name, index).layout == [[0, 2], [2], [], [0]])
             #expect(cluster.join(2, name, index) == 0)

@@ -74,6 +74,30 @@ private final class Bystander: Sendable {
         try directory.close()
     }
 
+    @Test("checkpoints that are written while a log is emptied call nothing of it flushed")
+    func emptying() throws {
+        let scene = try Scene()
+        let (directory, log) = try scene.create()
+        try log.append("a")
+        let path = scene.path
+        let seen = Mutex<[String]>([])
+        scene.faults.plan.withLock { plan in
+            plan.onDiskWait = { removed in
+                guard removed.hasSuffix("/00000000000000000000.log") else { return }
+                try? directory.writeCheckpoints()
+                for name in ["recovery-point", "log-start"] {
+                    let file = "\(path)/\(name)-offset-checkpoint"
+                    let text = try? PosixFileSystem().readAll(file, limit: 100).text
+                    seen.withLock { $0.append(text ?? "") }
+                }
+            }
+        }
+        try log.truncateFully(startingAt: Offset(62))
+        scene.faults.plan.withLock { $0.onDiskWait = nil }
+        #expect(seen.withLock { $0 } == ["0\n1\nt 0 0\n", "0\n1\nt 0 62\n"])
+        try directory.close()
+    }
+
     @Test("appends and reads go on while a flush writes leader epochs")
     func epochs() throws {
         let scene = try Scene()

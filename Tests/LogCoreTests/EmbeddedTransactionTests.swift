@@ -201,6 +201,28 @@ struct EmbeddedTransactionTests {
         #expect(syncs <= 20, "\(syncs) syncs for 40 transactions")
     }
 
+    @Test("a partition that only has to end where it is expected to does so until the commit")
+    func expectedEndIsHeld() async throws {
+        let store = try open()
+        let topic = try await store.createTopic("t", partitions: 2)
+        let (closing, bids) = (try topic.partition(0), try topic.partition(1))
+        let (log, gate, now) = (closing.core.log, SyncGate(), scene.now)
+        scene.faults.plan.withLock { $0.gate = gate }
+        async let bid: Void = store.transaction { transaction in
+            try transaction.append([NewRecord](), to: closing, expectedEndOffset: 0)
+            try transaction.append("bid", to: bids)
+        }
+        await onThread {
+            gate.waitUntilReached()
+            #expect(throws: LogError.self) {
+                try log.append(batch(["x"]), leaderEpoch: .zero, now: now, standingAside: true)
+            }
+            gate.open()
+        }
+        try await bid
+        #expect(try await closing.append("closed").offsets == 0..<1)
+    }
+
     @Test("no reader ever sees a part: what goes from one account to another is never missing")
     func isolation() async throws {
         let store = try open()

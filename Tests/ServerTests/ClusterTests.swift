@@ -1,6 +1,9 @@
+import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
 
 @Suite("A cluster of three nodes", .serialized)
 struct ClusterTests {
@@ -187,6 +190,33 @@ struct ClusterTests {
         try eventually {
             let answer = try cluster.connect(to: 1).call(all, version: 2)
             return answer.brokers.map(\.brokerId).sorted() == [1, 2]
+        }
+    }
+
+    @Test("a broker cannot go on when another process has registered with its id")
+    func replaced() throws {
+        let cluster = try ClusterFixture(of: 3)
+        try cluster.start([1, 2, 3])
+        var forget = UnregisterBrokerRequest()
+        forget.brokerId = 3
+        #expect(try cluster.connect(to: 1).call(forget, version: 0).errorCode == 0)
+        var request = BrokerRegistrationRequest()
+        (request.brokerId, request.clusterId) = (3, cluster.nodes[3]?.clusterID ?? "")
+        request.incarnationId = .random(PosixRandom())
+        request.logDirs = [.random(PosixRandom())]
+        request.listeners = [.init()]
+        request.features = SupportedFeatures.all.map { range in
+            var feature = BrokerRegistrationRequest.Feature()
+            (feature.name, feature.maxSupportedVersion) = (range.name, range.maximum)
+            return feature
+        }
+        try eventually {
+            try (1...3).contains {
+                try cluster.connect(toControllerOf: $0).call(request).errorCode == 0
+            }
+        }
+        try eventually {
+            cluster.log.all.contains { $0.contains("node 3 failed: another process") }
         }
     }
 

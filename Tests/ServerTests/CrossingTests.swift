@@ -63,7 +63,7 @@ final class CrossingTests {
         lone = try LonePartition()
         network = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
         proposals = InSyncProposals(
-            own: BrokerID(1), ownEpoch: { .none }, controller: controller, loop: network.loops[0])
+            own: BrokerID(1), ownEpoch: .none, controller: controller, loop: network.loops[0])
     }
 
     deinit { network.shutdown(drainMilliseconds: 0) }

@@ -1,6 +1,7 @@
 import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
+import ApusWireProtocol
 import LogCore
 import Testing
 
@@ -31,6 +32,16 @@ struct HighWatermarkTests {
         try fill()
         try lone.elect(1, epoch: 6, followers: [2])
         #expect(try lone.partition.highWatermark == Offset(2))
+    }
+
+    @Test("lets a follower join who has reached it, although its records cannot be read")
+    func failedRead() throws {
+        try lone.elect(1, epoch: 6, followers: [2], lagging: [3])
+        let long = String(repeating: "x", count: 5000)
+        for _ in 0..<3 { _ = try lone.partition.append(batch([long]), acks: 1, now: now) }
+        try PosixFileSystem().open(lone.firstSegment, .readWrite).truncate(to: 0)
+        #expect(throws: Refusal.self) { try lone.fetch(by: 3, from: 0) }
+        #expect(lone.proposed.all == ["info t-0: [1, 2, 3]"])
     }
 
     @Test("is not below the log's start")

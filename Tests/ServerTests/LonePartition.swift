@@ -1,5 +1,6 @@
 import ApusCoordination
 import ApusPrimitives
+import ApusReplication
 import ApusWireProtocol
 import LogCore
 import Testing
@@ -11,6 +12,8 @@ final class LonePartition {
     let image: MetadataImage
     let settings: BrokerConfiguration
     let partition: Partition
+    /// Has a line for each proposal to the controller.
+    let proposed = CollectedLog()
     private let directory: LogDirectory
 
     init() throws {
@@ -28,11 +31,14 @@ final class LonePartition {
             leadership: Partition.Leadership(topic.partitions[0]),
             configuration: TopicConfiguration(overrides: [:], broker: settings),
             context: PartitionContext(
-                node: BrokerID(1), clock: PosixClock(), maxLag: 30_000,
-                life: { image.broker($0).map(BrokerLife.init) }, propose: { _, _ in }))
+                node: BrokerID(1), epoch: .none, clock: PosixClock(), maxLag: 30_000,
+                life: { image.broker($0).map(BrokerLife.init) },
+                propose: { [proposed] in proposed.write(.info, "\($1.id): \($0.inSync)") }))
     }
 
     deinit { removeTree(directory.path) }
+
+    var firstSegment: String { "\(directory.path)/t-0/00000000000000000000.log" }
 
     /// - Parameters:
     ///   - followers: those in sync.
@@ -51,7 +57,8 @@ final class LonePartition {
     /// The follower says that it has all below the offset.
     func fetch(by follower: Int32, from offset: Int64) throws {
         _ = try partition.read(
-            by: FetchingFollower(id: BrokerID(follower), brokerEpoch: .none), from: Offset(offset),
+            by: FetchingFollower(id: BrokerID(follower), brokerEpoch: .none), in: .none,
+            from: Offset(offset),
             lastEpoch: .none, logStart: .zero, maxBytes: 1000, minOneBatch: true, isNews: true)
     }
 

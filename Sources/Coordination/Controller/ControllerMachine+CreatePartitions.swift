@@ -37,6 +37,12 @@ extension ControllerMachine {
         guard let topic = image.topic(named: request.name) else {
             throw Refusal(.unknownTopicOrPartition, "There is no topic '\(request.name)'.")
         }
+        if TopicName.isInternal(topic.name) {
+            throw Refusal(
+                .invalidRequest,
+                "'\(topic.name)' is an internal topic: with more partitions, groups and transactional "
+                    + "ids would be looked for where they are not.")
+        }
         let existing = topic.partitions.count
         let added = Int(request.count) - existing
         guard added > 0 else {

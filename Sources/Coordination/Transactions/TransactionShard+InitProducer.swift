@@ -9,6 +9,7 @@ extension TransactionShard {
     /// |---|---|---|
     /// | unknown id | any | a new producer id; COORDINATOR_NOT_AVAILABLE while memory is used up |
     /// | `ending` | any | CONCURRENT_TRANSACTIONS |
+    /// | any | has waited for a spare, and needs none any more | CONCURRENT_TRANSACTIONS: its own retry may have overtaken it |
     /// | `ongoing` | no producer, or the present one with any epoch | it is fenced and its transaction aborted; CONCURRENT_TRANSACTIONS, so that the client comes again |
     /// | `empty`, `ended` | no producer, or the present one | the next epoch, or a new producer id where there is none |
     /// | `empty`, `ended` | the one before the present one, repeated | the present one |
@@ -30,6 +31,9 @@ extension TransactionShard {
                 let first = TransactionalProducer(
                     id: spare, timeout: request.transactionTimeoutMs, at: now)
                 return [give(first, to: id, lastEpoch: .none, call)]
+            }
+            if spare != nil, !entry.producer.isExhausted {
+                throw Refusal(.concurrentTransactions, "Another request has been served meanwhile.")
             }
             switch try entry.beginning(by: asked) {
             case .fencing:

@@ -17,6 +17,15 @@ extension Log {
         }
     }
 
+    /// Where the segment begins that is appended to. Compaction knows no record from there on.
+    var activeSegmentOffset: Offset {
+        get throws(LogError) {
+            try withContents { (contents, _) throws(LogError) in
+                contents.segments[contents.activeIndex].baseOffset
+            }
+        }
+    }
+
     /// Bytes of record batches on disk.
     package var sizeInBytes: Int {
         get throws(LogError) {

@@ -9,12 +9,16 @@ extension Log {
     )? {
         state.withLock { state in
             if let contents = state.contents {
-                let isWithinSegment = contents.startOffset > contents.segments[0].baseOffset
+                // While it is being emptied, its files are still those of the old records.
+                let ceiling = contents.recoveryCeiling
+                let hidesStart =
+                    ceiling != nil || contents.startOffset > contents.segments[0].baseOffset
                 // Until it is claimed, nobody knows whether others have to replicate it.
                 let unset =
                     state.isClaimed ? contents.endOffset : state.restoredHighWatermark ?? .zero
                 return (
-                    contents.recoveryPoint, isWithinSegment ? contents.startOffset : nil,
+                    min(contents.recoveryPoint, ceiling ?? contents.recoveryPoint),
+                    hidesStart ? contents.startOffset : nil,
                     min(state.highWatermark ?? unset, contents.endOffset)
                 )
             }

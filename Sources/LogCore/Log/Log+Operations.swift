@@ -1,5 +1,6 @@
 package import ApusPrimitives
 internal import ApusRecordFormat
+internal import Synchronization
 
 extension Log {
     /// Appends a leader's batches after the last record.
@@ -16,7 +17,7 @@ extension Log {
     ///   - now: the wall clock, for LogAppendTime and for the age of a segment.
     ///   - expectedEnd: the offset that the first record must get; nil for any.
     ///   - standingAside: refuses (`transactionUnderWay`) while a transaction of the embedded store is
-    ///     open here.
+    ///     open here, or holds the end.
     ///   - flushDuty: for an event loop, which must not wait for a disk, the caller's.
     /// - Throws: `unexpectedEndOffset`, `recordBatchTooLarge`, `outOfOrderSequence`,
     ///   `invalidProducerEpoch`, others that refuse the batches; `io` for a full disk, with nothing
@@ -29,7 +30,10 @@ extension Log {
     ) throws(LogError) -> AppendResult {
         var result = try withContents(appending: true) {
             (contents, configuration) throws(LogError) in
-            if standingAside, contents.producers.transactionStart(of: .embeddedStore) != nil {
+            if standingAside,
+                isEndHeld.load(ordering: .sequentiallyConsistent)
+                    || contents.producers.transactionStart(of: .embeddedStore) != nil
+            {
                 throw .transactionUnderWay(topicPartition)
             }
             if let expectedEnd, expectedEnd != contents.endOffset {

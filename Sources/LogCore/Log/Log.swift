@@ -29,6 +29,8 @@ package final class Log: Sendable {
     let plan: OpeningPlan
     let restructuring = Mutex<Void>(())
     let epochFile = Mutex<Void>(())
+    /// A transaction of the embedded store rests on where the log ends. Set before it looks there.
+    let isEndHeld = Atomic(false)
     /// The topic's id. Not in `state`: who asks for it does not wait until the log is open.
     private let identity: Mutex<TopicID>
     let state: Mutex<State>

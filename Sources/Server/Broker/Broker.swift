@@ -47,7 +47,7 @@ package final class Broker: Sendable {
     ///   - connectionLimits: those of `network`, which follow the settings.
     ///   - memory: nil for no bounds beyond those of single connections and groups.
     ///   - failed: called, from any thread, when the broker cannot go on: its metadata log or all of
-    ///   its log directories are lost. The caller then stops it.
+    ///   its log directories are lost, or another process has taken its id. The caller then stops it.
     package static func start(
         _ configuration: BrokerConfiguration, world: World, network: any Network,
         connectionLimits: ConnectionLimits = ConnectionLimits(), memory: MemoryShares? = nil,
@@ -87,11 +87,18 @@ package final class Broker: Sendable {
         let bound = try network.bind(
             to: configuration.listeners, configuration, member.security,
             longestRequest: memory?.longestRequest ?? .max)
+        member.start()
+        let registration = Registration(
+            configuration: configuration,
+            advertised: configuration.advertisedListeners(at: bound.map(\.endpoint.port)),
+            storage: storage, member: member)
+        let epoch = try Self.register(registration, network)
         let partitions = PartitionSet(
             node: configuration.nodeID, storage: storage, configuration: configuration,
             world: world, network: peers, clusterID: clusterID,
             context: PartitionContext(
-                node: configuration.nodeID, maxLag: configuration.replicaLagMilliseconds, member,
+                node: configuration.nodeID, epoch: epoch,
+                maxLag: configuration.replicaLagMilliseconds, member,
                 world),
             traffic: metrics?.meters.traffic)
         self.partitions = partitions
@@ -109,14 +116,10 @@ package final class Broker: Sendable {
             compaction.use($0.cleaner)
             throttles.use($0)
         }
-        member.start()
-        let registration = Registration(
-            configuration: configuration,
-            advertised: configuration.advertisedListeners(at: bound.map(\.endpoint.port)),
-            storage: storage, member: member)
-        let epoch = try Self.register(registration, network)
+        let succession = Succession(node: configuration.nodeID, epoch: epoch, failed: failed)
         let isPublished = network.wait { done in
             member.feed.publish { image, changes in
+                if succession.hasHappened(in: image) { return }
                 publication.publish(image, changes)
                 throttles.use(image.clientQuotas)
             } then: {

@@ -94,7 +94,8 @@ struct FetchReading: Sendable {
                 minOneBatch: minOneBatch)
         }
         return try partition.read(
-            by: follower, from: target.fetchOffset, lastEpoch: target.lastEpoch,
+            by: follower, in: LeaderEpoch(target.currentLeaderEpoch), from: target.fetchOffset,
+            lastEpoch: target.lastEpoch,
             logStart: target.logStart, maxBytes: maxBytes, minOneBatch: minOneBatch, isNews: isNews)
     }
 }

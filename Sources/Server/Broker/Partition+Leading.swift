@@ -263,47 +263,49 @@ extension Partition {
     /// everything below, if its log is like this one up to there.
     ///
     /// - Parameters:
+    ///   - epoch: in which it asks; `.none` where it does not say.
     ///   - lastEpoch: of the last record that it has; `.none` for an empty log.
     ///   - isNews: false where the same fetch is read again.
     func read(
-        by follower: FetchingFollower, from offset: Offset, lastEpoch: LeaderEpoch,
+        by follower: FetchingFollower, in epoch: LeaderEpoch, from offset: Offset,
+        lastEpoch: LeaderEpoch,
         logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool
     ) throws(Refusal) -> PartitionSlice {
-        let (result, news, proposal) = state.withLock {
-            state -> (Result<PartitionSlice, Refusal>, News, LeaderRole.Proposal?) in
-            do throws(Refusal) {
-                let end = try compare(offset, lastEpoch, with: follower, &state)
-                let mark = state.role?.highWatermark ?? .zero
-                if let end {
-                    var slice = try slice(from: end.endOffset, 0, false, mark)
-                    slice.diverging = end
-                    return (.success(slice), News(), nil)
-                }
-                var news = News()
-                var proposal: LeaderRole.Proposal?
-                if isNews {
-                    let progress = LeaderRole.Progress(
-                        logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
-                    let moved = state.role?.fetched(
-                        by: follower.id, progress, at: context.clock.monotonic(),
-                        mayJoin: context.mayJoin)
-                    news = settle(&state, moved: moved == true)
-                    proposal = state.role?.proposeJoining(follower.id, mayJoin: context.mayJoin)
-                }
-                var slice = try slice(
-                    from: offset, maxBytes, minOneBatch, state.role?.highWatermark ?? mark,
-                    isEmpty: isHeldUp(follower.id, state))
-                slice.isSettled =
-                    offset == slice.slice.logEndOffset && offset == slice.highWatermark
-                    && state.leadership.assignment.inSync.contains(follower.id)
-                return (.success(slice), news, proposal)
-            } catch {
-                return (.failure(error), News(), nil)
-            }
+        var news = News()
+        var proposal: LeaderRole.Proposal?
+        // Also where the records cannot be read: the role has changed by then.
+        defer {
+            news.tell()
+            if let proposal { context.propose(proposal, self) }
         }
-        news.tell()
-        if let proposal { context.propose(proposal, self) }
-        return try result.get()
+        return try state.withLock { (state) throws(Refusal) in
+            guard epoch == .none || epoch == state.leadership.epoch else {
+                throw Refusal(.fencedLeaderEpoch, "leader epoch \(epoch) of \(id) is over")
+            }
+            let end = try compare(offset, lastEpoch, with: follower, &state)
+            let mark = state.role?.highWatermark ?? .zero
+            if let end {
+                var slice = try slice(from: end.endOffset, 0, false, mark)
+                slice.diverging = end
+                return slice
+            }
+            if isNews {
+                let progress = LeaderRole.Progress(
+                    logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
+                let moved = state.role?.fetched(
+                    by: follower.id, progress, at: context.clock.monotonic(),
+                    mayJoin: context.mayJoin)
+                news = settle(&state, moved: moved == true)
+                proposal = state.role?.proposeJoining(follower.id, mayJoin: context.mayJoin)
+            }
+            var slice = try slice(
+                from: offset, maxBytes, minOneBatch, state.role?.highWatermark ?? mark,
+                isEmpty: isHeldUp(follower.id, state))
+            slice.isSettled =
+                offset == slice.slice.logEndOffset && offset == slice.highWatermark
+                && state.leadership.assignment.inSync.contains(follower.id)
+            return slice
+        }
     }
 
     private func slice(

@@ -51,6 +51,8 @@ struct BrokerLife: Equatable, Sendable {
 /// What the partitions of a broker share.
 final class PartitionContext: Sendable {
     let node: BrokerID
+    /// Of this process' registration. That in the metadata may be a successor's.
+    let epoch: BrokerEpoch
     let clock: any Clock
     /// `replica.lag.time.max.ms`
     let maxLag: Int64
@@ -70,13 +72,14 @@ final class PartitionContext: Sendable {
     let tokenMemory = MemoryAllowance(limit: 4 << 20)
 
     init(
-        node: BrokerID, clock: any Clock, maxLag: Int64,
+        node: BrokerID, epoch: BrokerEpoch, clock: any Clock, maxLag: Int64,
         life: @escaping @Sendable (BrokerID) -> BrokerLife?,
         propose: @escaping @Sendable (LeaderRole.Proposal, Partition) -> Void,
         place: @escaping @Sendable (ReplicaPlaces) -> Void = { _ in },
         warn: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.node = node
+        self.epoch = epoch
         self.clock = clock
         self.maxLag = maxLag
         self.life = life
@@ -94,15 +97,19 @@ final class PartitionContext: Sendable {
 
 extension PartitionContext {
     /// That of a broker that runs.
-    convenience init(node: BrokerID, maxLag: Int64, _ member: MetadataMember, _ world: World) {
+    convenience init(
+        node: BrokerID, epoch: BrokerEpoch, maxLag: Int64, _ member: MetadataMember, _ world: World
+    ) {
         let feed = member.feed
         let proposals = InSyncProposals(
-            own: node, ownEpoch: { feed.image.broker(node)?.epoch ?? .none },
+            own: node, ownEpoch: epoch,
             controller: member.channel, loop: member.quorum.loop)
         let reports = DirectoryReports(
-            node: node, feed: feed, controller: member.channel, loop: member.quorum.loop)
+            node: node, epoch: epoch, feed: feed, controller: member.channel,
+            loop: member.quorum.loop)
         self.init(
-            node: node, clock: world.clock, maxLag: maxLag, life: { feed.life(of: $0) },
+            node: node, epoch: epoch, clock: world.clock, maxLag: maxLag,
+            life: { feed.life(of: $0) },
             propose: { proposals.add($0, of: $1) },
             place: { reports.send($0) }, warn: { world.log(.warn, $0) })
     }
@@ -187,7 +194,8 @@ final class Partition: Sendable {
 
     init(
         id: TopicPartition, topicID: TopicID, log: Log, leadership: Leadership,
-        role: LeaderRole? = nil, configuration: TopicConfiguration, context: PartitionContext,
+        role: LeaderRole? = nil, verifications: Verifications = Verifications(),
+        configuration: TopicConfiguration, context: PartitionContext,
         meter: PartitionMeter? = nil
     ) {
         self.id = id
@@ -198,7 +206,8 @@ final class Partition: Sendable {
         leads = Atomic(leadership.leader == context.node)
         state = Mutex(
             State(
-                node: context.node, leadership: leadership, role: role, configuration: configuration
+                node: context.node, leadership: leadership, role: role,
+                configuration: configuration, verifications: verifications
             ))
     }
 
@@ -288,6 +297,8 @@ final class Partition: Sendable {
     struct Legacy: Sendable {
         let leadership: Leadership
         let role: LeaderRole?
+        /// Outdated: who waits for a coordinator is to try again.
+        let verifications: Verifications
     }
 
     /// Serves nobody any more: another object takes its place. Returns nil, and does nothing, while the log
@@ -295,7 +306,10 @@ final class Partition: Sendable {
     func retire() -> Legacy? {
         let (legacy, news) = state.withLock { state -> (Legacy?, News) in
             if state.isBeingCut { return (nil, News()) }
-            let legacy = Legacy(leadership: state.leadership, role: state.role)
+            state.verifications.outdateAll()
+            let legacy = Legacy(
+                leadership: state.leadership, role: state.role,
+                verifications: exchange(&state.verifications, with: Verifications()))
             // So that it takes no records of a leader either.
             state.isBeingCut = true
             (state.leadership.leader, state.role) = (.none, nil)

@@ -39,7 +39,8 @@ final class PartitionSet: Sendable {
                 image: MetadataImage(clusterID: clusterID), settings: configuration,
                 replicas: LocalReplicas()))
         fetchers = FetcherSet(
-            own: node, listener: configuration.interBrokerListenerName, view: view,
+            own: node, epoch: context.epoch, listener: configuration.interBrokerListenerName,
+            view: view,
             network: network,
             world: world)
     }
@@ -95,8 +96,9 @@ final class PartitionSet: Sendable {
     func checkLag() {
         let now = view.now
         var lagging: [TopicPartition] = []
+        // Also with one in sync: the high watermark may wait for another that was about to join.
         for topic in now.image.topics.values
-        where topic.partitions.contains(where: { $0.isr.count > 1 }) {
+        where topic.partitions.contains(where: { $0.replicas.count > 1 }) {
             for case let partition? in now.ledPartitions(of: topic.name) {
                 if partition.checkLag() { lagging.append(partition.id) }
             }
@@ -170,7 +172,7 @@ final class PartitionSet: Sendable {
         else { return }
         let new = Partition(
             id: partition.id, topicID: partition.topicID, log: next(),
-            leadership: legacy.leadership, role: legacy.role,
+            leadership: legacy.leadership, role: legacy.role, verifications: legacy.verifications,
             configuration: partition.configuration, context: context, meter: partition.meter)
         var replicas = before.replicas
         replicas.partitions.update(partition.id.topic) { $0[index] = new }

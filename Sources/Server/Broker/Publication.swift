@@ -30,6 +30,7 @@ final class Publication: Sendable {
     func publish(_ image: MetadataImage, _ changes: MetadataChanges) {
         isPublishing.withLock { _ in
             let before = partitions.view.now.settings
+            coordinators.announce(image)
             partitions.apply(image, changes)
             coordinators.apply()
             reportLack()

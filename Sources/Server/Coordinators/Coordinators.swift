@@ -47,6 +47,12 @@ struct Coordinators: Sendable {
             peers: peers.verifier, memory: memory?.unverified ?? .max)
     }
 
+    /// Before each new view of other metadata; see `ShardSet.announce`.
+    func announce(_ image: MetadataImage) {
+        groups.announce(image)
+        transactions.announce(image)
+    }
+
     /// After each new view; see `ShardSet.apply`.
     func apply() {
         groups.apply()

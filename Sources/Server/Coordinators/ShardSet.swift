@@ -53,11 +53,21 @@ final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
 // MARK: The drivers
 
 extension ShardSet where Shard: ~Copyable {
+    /// Tells the shards of metadata before the view has it: a topic that a request finds, its shard knows.
+    /// By one thread at a time.
+    func announce(_ image: MetadataImage) {
+        let drivers = state.withLock { state in
+            defer { state.image = image }
+            return state.image?.differsForCoordinators(from: image) == false ? [] : state.inOrder
+        }
+        for driver in drivers { driver.metadataChanged(image) }
+    }
+
     /// Reconciles the drivers with the view: starts one for each partition that is led here now,
     /// and ends those of partitions that are not. By one thread at a time, after each new view.
     func apply() {
         let now = view.now
-        let (resigning, starting, others, isNew) = state.withLock { state in
+        let (resigning, starting) = state.withLock { state in
             let led = now.ledPartitions(of: topic.name)
             let leaving = state.drivers.keys.sorted().filter { index in
                 // Another leader may have written before a later epoch.
@@ -66,7 +76,6 @@ extension ShardSet where Shard: ~Copyable {
                     || led[Int(index)]?.leaderEpoch != state.drivers[index]?.epoch
             }
             let resigning = leaving.compactMap { state.drivers.removeValue(forKey: $0) }
-            let others = state.inOrder
             var starting: [Driver] = []
             for (index, partition) in led.enumerated() {
                 guard let partition, state.drivers[Int32(index)] == nil else { continue }
@@ -74,14 +83,11 @@ extension ShardSet where Shard: ~Copyable {
                 state.drivers[Int32(index)] = driver
                 starting.append(driver)
             }
-            let isNew = state.image.map { $0.differsForCoordinators(from: now.image) } ?? true
-            state.image = now.image
             state.partitionCount = now.image.topic(named: topic.name)?.partitions.count ?? 0
-            return (resigning, starting, others, isNew)
+            return (resigning, starting)
         }
         for driver in resigning { driver.resign() }
         for driver in starting { driver.start() }
-        if isNew { for driver in others { driver.metadataChanged(now.image) } }
     }
 
     private func makeDriver(

@@ -13,6 +13,7 @@ struct DirectoryReports: Sendable {
     private static let pauses: ClosedRange<Int64> = 1000...60_000
 
     let node: BrokerID
+    let epoch: BrokerEpoch
     let feed: MetadataFeed
     let controller: any ControllerAccess
     let loop: any EventLoop
@@ -25,10 +26,12 @@ struct DirectoryReports: Sendable {
 
     private func send(_ places: ReplicaPlaces, pause: Int64) {
         let image = feed.newest
-        guard image.metadataVersion.recordsDirectories, let own = image.broker(node) else { return }
+        guard image.metadataVersion.recordsDirectories, image.broker(node)?.epoch == epoch else {
+            return
+        }
         let open = unknown(places, to: image)
         if open.isEmpty { return }
-        controller.ask(AssignReplicasToDirsRequest(open, of: node, own.epoch)) { _ in
+        controller.ask(AssignReplicasToDirsRequest(open, of: node, epoch)) { _ in
             loop.execute {
                 _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) {
                     send(open, pause: min(2 * pause, Self.pauses.upperBound))

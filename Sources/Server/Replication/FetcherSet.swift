@@ -17,6 +17,7 @@ final class FetcherSet: Sendable {
     }
     private let state = Mutex(State())
     private let own: BrokerID
+    private let epoch: BrokerEpoch
     private let listener: String
     private let view: CurrentView
     private let network: PeerNetwork
@@ -24,9 +25,11 @@ final class FetcherSet: Sendable {
 
     /// - Parameter listener: by whose name brokers know each other's addresses.
     init(
-        own: BrokerID, listener: String, view: CurrentView, network: PeerNetwork, world: World
+        own: BrokerID, epoch: BrokerEpoch, listener: String, view: CurrentView,
+        network: PeerNetwork, world: World
     ) {
         self.own = own
+        self.epoch = epoch
         self.listener = listener
         self.view = view
         self.network = network
@@ -64,11 +67,11 @@ final class FetcherSet: Sendable {
 
     private func fetcher(of leader: BrokerID, _ state: inout State) -> ReplicaFetcher {
         if let fetcher = state.fetchers[leader] { return fetcher }
-        let (view, own, listener) = (view, own, listener)
+        let (view, listener) = (view, listener)
         let loops = network.loops
         let directory = ReplicaFetcher.Directory(
             address: { view.now.image.address(of: leader, on: listener) },
-            ownEpoch: { view.now.image.broker(own)?.epoch ?? .none },
+            ownEpoch: epoch,
             topicName: { view.now.image.topic($0)?.name })
         let fetcher = ReplicaFetcher(
             from: leader, to: own, directory, network: network,

@@ -22,7 +22,7 @@ final class InSyncProposals: Sendable {
     }
     private let state = Mutex(State())
     private let own: BrokerID
-    private let ownEpoch: @Sendable () -> BrokerEpoch
+    private let ownEpoch: BrokerEpoch
     private let controller: any ControllerAccess
     private let loop: any EventLoop
 
@@ -32,7 +32,7 @@ final class InSyncProposals: Sendable {
     private static let limit = 2000
 
     init(
-        own: BrokerID, ownEpoch: @escaping @Sendable () -> BrokerEpoch,
+        own: BrokerID, ownEpoch: BrokerEpoch,
         controller: any ControllerAccess, loop: any EventLoop
     ) {
         self.own = own
@@ -72,7 +72,7 @@ final class InSyncProposals: Sendable {
 
     private func request(_ entries: [Entry]) -> AlterPartitionRequest {
         var request = AlterPartitionRequest()
-        (request.brokerId, request.brokerEpoch) = (own.rawValue, ownEpoch().rawValue)
+        (request.brokerId, request.brokerEpoch) = (own.rawValue, ownEpoch.rawValue)
         for entry in entries {
             var partition = AlterPartitionRequest.PartitionData()
             partition.partitionIndex = entry.partition.id.partition.rawValue

@@ -41,7 +41,7 @@ final class ReplicaFetcher: @unchecked Sendable {
     struct Directory: Sendable {
         /// The leader's address at the moment; nil where it has none.
         let address: @Sendable () -> Endpoint?
-        let ownEpoch: @Sendable () -> BrokerEpoch
+        let ownEpoch: BrokerEpoch
         let topicName: @Sendable (TopicID) -> String?
     }
 
@@ -141,7 +141,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         guard let number = next?.number, var request = next?.request else { return }
         request.replicaId = own.rawValue
         (request.replicaState.replicaId, request.replicaState.replicaEpoch) =
-            (own.rawValue, directory.ownEpoch().rawValue)
+            (own.rawValue, directory.ownEpoch.rawValue)
         (request.minBytes, request.maxBytes) = (1, Self.maxBytes)
         // The first answer says what the session is called: it is not to be waited for.
         request.maxWaitMs = request.sessionEpoch == 0 ? 0 : Self.maxWait
@@ -381,7 +381,7 @@ final class ReplicaFetcher: @unchecked Sendable {
         }
     }
 
-    /// The leader's first or last offset.
+    /// The leader's first or last offset. No answer comes once the leader epoch is over.
     private func ask(
         for time: Int64, _ one: Followed, _ answer: @escaping (Offset?) -> Void
     ) {
@@ -394,7 +394,8 @@ final class ReplicaFetcher: @unchecked Sendable {
         (topic.name, topic.partitions) = (one.partition.id.topic, [partition])
         var request = ListOffsetsRequest()
         (request.replicaId, request.topics) = (own.rawValue, [topic])
-        link.call(request, within: Self.requestMilliseconds) { result in
+        link.call(request, within: Self.requestMilliseconds) { [self] result in
+            guard followed[one.partition.id]?.epoch == one.epoch else { return }
             guard case .success(let response) = result,
                 let found = response.topics.first?.partitions.first, found.errorCode == 0
             else { return answer(nil) }

@@ -143,6 +143,14 @@ extension TransactionScenario {
         return try result(version: 4) { $0.initProducer(asked, spare: $1, $2) }
     }
 
+    /// The second step of a request that has waited for a producer id.
+    func begin(afterWaitingFor spare: ProducerID) throws -> ErrorCode? {
+        var request = InitProducerIdRequest()
+        (request.transactionalId, request.transactionTimeoutMs) = ("t", 60_000)
+        let answer = try ask(version: 4) { $0.initProducer(request, spare: spare, $1) }
+        return (answer.content as? TransactionResult)?.code
+    }
+
     /// The producer that a client gets without trouble.
     func producer(_ id: String = "t", timeout: Int32 = 60_000) throws -> TransactionalWriter {
         let result = try begin(id, timeout: timeout)

@@ -44,6 +44,14 @@ struct TransactionShardTests {
         #expect(try world.producer() == writer(first.id, 2))
     }
 
+    @Test("a request that has waited for a producer id does not fence the retry that overtook it")
+    func overtaken() throws {
+        let world = TransactionScenario()
+        let retry = try world.producer()
+        #expect(try world.begin(afterWaitingFor: ProducerID(7)) == .concurrentTransactions)
+        #expect(try world.add([0], by: retry) == .noError)
+    }
+
     @Test("a producer that goes on after an error has the next epoch, also when it asks twice")
     func goingOn() throws {
         let world = TransactionScenario()

@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import Synchronization
 
 /// Where in a partition the newest record of each key is. Made when first asked, by reading the
@@ -19,6 +20,24 @@ final class KeyIndex: Sendable {
     /// The newest record with `key`; nil when there is none, or it went. Blocks on the disk.
     func newestRecord(
         forKey key: RecordBytes, in partition: PartitionCore
+    ) throws(LogStoreError) -> LogRecord? {
+        for _ in 0..<Self.attempts {
+            let end = try partition.stableEnd
+            if let record = try look(for: key, in: partition) { return record }
+            // Otherwise compaction may have removed it for a record that came meanwhile.
+            let active = try partition.calling { () throws(LogError) in
+                try partition.log.activeSegmentOffset
+            }
+            if active.rawValue <= end { break }
+        }
+        return nil
+    }
+
+    /// Each further one needs a segment that was filled and compacted during the last.
+    private static let attempts = 4
+
+    private func look(
+        for key: RecordBytes, in partition: PartitionCore
     ) throws(LogStoreError) -> LogRecord? {
         let found = try state.withLock { (state) throws(LogStoreError) in
             try Self.find(key, partition, &state)

@@ -44,6 +44,13 @@ final class PendingTransaction: Sendable {
         }
     }
 
+    /// While they are held, others wait with appends to the partitions whose ends it expects.
+    func holdEnds(_ isHeld: Bool) {
+        for part in parts where part.expectedEnd != nil {
+            part.partition.log.isEndHeld.store(isHeld, ordering: .sequentiallyConsistent)
+        }
+    }
+
     /// Whether its partitions end where they are expected to. If not, it is finished.
     func isStillWanted() -> Bool {
         do throws(LogStoreError) {

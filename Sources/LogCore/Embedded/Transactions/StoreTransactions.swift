@@ -24,9 +24,9 @@ internal import Synchronization
 /// before the transaction in that partition.
 ///
 /// Invariants:
-/// - One group of transactions is committed at a time. Whoever else appends to one of their partitions,
-///   or moves a cursor, waits for the end. So a partition has one open transaction at most, nothing comes
-///   after it, and a batch that came after it proves that it was synced as a whole.
+/// - One group of transactions is committed at a time. Whoever else appends to one of their partitions
+///   (also one whose end they only expect), or moves a cursor, waits for the end. So a partition has one open
+///   transaction at most, nothing comes after it, and a batch that came after it proves that it was synced as a whole.
 /// - While markers are written, whoever reads waits. So nobody sees a part of a transaction.
 ///
 /// Order of locks: the store's `changes`, `progress`, `ends`, then those of cursors and logs.
@@ -125,10 +125,12 @@ final class StoreTransactions: Sendable {
     }
 
     private func commit(
-        _ group: [PendingTransaction], _ progress: inout Progress, _ cursors: CursorTable,
+        _ waiting: [PendingTransaction], _ progress: inout Progress, _ cursors: CursorTable,
         _ directory: LogDirectory
     ) {
-        let group = group.filter { $0.isStillWanted() }
+        for transaction in waiting { transaction.holdEnds(true) }
+        defer { for transaction in waiting { transaction.holdEnds(false) } }
+        let group = waiting.filter { $0.isStillWanted() }
         if group.isEmpty { return }
         do throws(LogStoreError) {
             try write(group, &progress, cursors, directory)
