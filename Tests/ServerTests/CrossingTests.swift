@@ -51,7 +51,7 @@ private struct AtOnce: BackgroundWork {
 }
 
 /// The simulator has one thread, and so never puts these steps between each other.
-@Suite("Metadata that comes while something else is under way")
+@Suite("What comes while something else is under way")
 final class CrossingTests {
     private let lone: LonePartition
     private let network: EventLoopGroup
@@ -120,6 +120,34 @@ final class CrossingTests {
             try partition.isDeletedEverywhere(before: start, in: LeaderEpoch(6))
         }
         #expect(refusal?.code == .notLeaderOrFollower)
+    }
+
+    @Test("a coordinator whose log could not be read loads it when it can be")
+    func loadAgain() throws {
+        // It has no key.
+        try append()
+        let lines = CollectedLog()
+        let loader = ShardLoader(log: partition.log, world: .posix(log: lines), pieceBytes: 1000) {
+            TransactionShard(settings: TransactionSettings(), cluster: $0)
+        }
+        let steps = StepQueue(home: network.loops[0], among: network.loops, clock: PosixClock())
+        let driver = ShardDriver(
+            of: partition, loader, steps: steps, compression: .none, cluster: lone.image
+        ) { _, _ in }
+        defer { driver.resign() }
+        driver.start()
+        try eventually { lines.all.contains { $0.contains("cannot be loaded") } }
+        try partition.log.truncate(to: .zero)
+        let isLoaded = Atomic(false)
+        try eventually {
+            let asked = DispatchSemaphore(value: 0)
+            driver.overview {
+                isLoaded.store($0 != nil, ordering: .relaxed)
+                asked.signal()
+            }
+            asked.wait()
+            return isLoaded.load(ordering: .relaxed)
+        }
     }
 
     @Test("a coordinator that is elected while its log is cut loads what is left")

@@ -206,6 +206,8 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
                 throw .replay(error)
             }
         }
+        // An append may end the leadership. Then another leader's records can be committed at these offsets.
+        guard phase == .active(epoch) else { return nil }
         for case .partitionChange(let change) in decision.records
         where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
             uncleanCount.add(1, ordering: .relaxed)
@@ -284,7 +286,7 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
             let waiting = early
             early = []
             for job in waiting { run(job) }
-            upkeep.start()
+            if phase == .active(epoch) { upkeep.start() }
         } catch {
             stop("\(error)")
             failed("\(error)")
@@ -370,6 +372,10 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
             { machine, _ in
                 let fencing = try? machine.fenceBroker(id, epoch: epoch)
                 return fencing ?? Decision(())
-            }, answer: { _ in })
+            },
+            answer: { [self] result in
+                // Refused, as on a full disk: it is fenced when this session has ended, too.
+                if case .failure = result { loop.execute { [self] in noteLife(of: id) } }
+            })
     }
 }

@@ -16,12 +16,16 @@ private let patienceMilliseconds: Int64 = 1000
 /// Delay before flushing again after the disk was full.
 private let saveMilliseconds: Int64 = 1000
 
+/// Between two attempts to read a partition: at first, and at most.
+private let readPauses: ClosedRange<Int64> = 1000...60_000
+
 /// How long an answer waits until its records are committed, as by Kafka's offsets.commit.timeout.ms.
 private let commitMilliseconds: Int64 = 5000
 
 /// Why there is no shard.
 private enum Absence {
     case loading
+    case unread(String)
     case unsaved(String)
     case gone(String)
 
@@ -29,7 +33,8 @@ private enum Absence {
     func refusal(_ subject: String) -> Refusal {
         switch self {
         case .loading: Refusal(.coordinatorLoadInProgress, "the \(subject) are being loaded")
-        case .unsaved(let reason), .gone(let reason): Refusal(.notCoordinator, reason)
+        case .unread(let reason), .unsaved(let reason), .gone(let reason):
+            Refusal(.notCoordinator, reason)
         }
     }
 }
@@ -49,8 +54,8 @@ private final class Watcher: PartitionWaiter {
 /// States: *loading* (a background thread reads the partition; requests wait a moment for it, then
 /// they are refused with COORDINATOR_LOAD_IN_PROGRESS), *active*, *unsaved* (what the shard appended
 /// did not get to the disk; a background thread tries again until it is there, and then the shard is
-/// loaded anew), and *gone* (the partition went elsewhere, could not be read, or its directory is
-/// offline). Unsaved and gone refuse requests with NOT_COORDINATOR. Inputs: requests, transaction
+/// loaded anew), *unread* (loading has failed, and begins anew after a pause), and *gone* (the partition went elsewhere,
+/// or its directory is offline). The last three refuse requests with NOT_COORDINATOR. Inputs: requests, transaction
 /// markers, `metadataChanged` and `resign` from any thread; the partition's high watermark; timers.
 /// Effects are those of the shard: records are appended at once, answers and orders leave when what
 /// was appended before them is committed.
@@ -81,6 +86,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendabl
     /// nil unless active; `absence` is why.
     private var shard: Shard?
     private var absence = Absence.loading
+    private var readPause = readPauses.lowerBound
     /// Of the high watermark, while the shard is active.
     private var watcher: Watcher?
     private var cluster: MetadataImage
@@ -229,7 +235,7 @@ extension ShardDriver where Shard: ~Copyable {
                 answers.appended(upTo: end, mustFlush: false)
                 orders.appended(upTo: end, mustFlush: false)
             } catch {
-                return giveUp(.gone("\(partition.id) cannot be read: \(error)"))
+                return loadLater(after: .log(error))
             }
             shard = loaded.take()
             // It may have changed meanwhile.
@@ -241,10 +247,20 @@ extension ShardDriver where Shard: ~Copyable {
             partition.park(watcher)
             carryOut(loaded.effects)
             submitEarlyRequests()
-        case .failure(let error):
-            world.log(.error, "\(Shard.subject) of \(partition.id) cannot be loaded: \(error)")
-            giveUp(.gone("\(partition.id) cannot be read: \(error)"))
+        case .failure(let error): loadLater(after: error)
         }
+    }
+
+    /// Damage may be mended by then, or descriptors free.
+    private func loadLater(after error: LogReadError) {
+        world.log(.error, "\(Shard.subject) of \(partition.id) cannot be loaded: \(error)")
+        giveUp(.unread("\(partition.id) cannot be read: \(error)"))
+        steps.schedule(at: steps.now.adding(milliseconds: readPause)) { [self] in
+            guard case .unread = absence else { return }
+            absence = .loading
+            load()
+        }
+        readPause = min(2 * readPause, readPauses.upperBound)
     }
 
     /// Nothing is coordinated here any more: everyone who waits is refused, and whoever comes.
