@@ -57,14 +57,24 @@ struct TransactionsScenario: Scenario {
             }
             figures.append(Figure(what: what, unit: "CPU ms", ours: ours, limit: plain))
         }
-        // The coordinator's first record; the data; ten markers and the coordinator's other two.
-        let (with, without) = try bench.compare { () throws(BenchmarkFailed) in
-            try Self.bare(bench, count, requests: [(1, 1), (10, 100), (12, 1)])
-        } limit: { () throws(BenchmarkFailed) in
-            try Self.bare(bench, count, requests: [(10, 100)])
+        // The coordinator's first record; the data; ten markers and the coordinator's other two. With KIP-890
+        // the first two come in one request.
+        let loops: [(String, [(writes: UInt8, hundredsOfBytes: UInt8)])] = [
+            (
+                "a bare loop over 10 partitions: only the requests and writes, no sync",
+                [(1, 1), (10, 100), (12, 1)]
+            ),
+            ("the same, with the two requests of KIP-890", [(11, 91), (12, 1)]),
+        ]
+        for (what, requests) in loops {
+            let (with, without) = try bench.compare { () throws(BenchmarkFailed) in
+                try Self.bare(bench, count, requests: requests)
+            } limit: { () throws(BenchmarkFailed) in
+                try Self.bare(bench, count, requests: [(10, 100)])
+            }
+            figures.append(Figure(what: what, unit: "CPU ms", ours: with, limit: without))
         }
-        let what = "a bare loop over 10 partitions: only the requests and writes, no sync"
-        return figures + [Figure(what: what, unit: "CPU ms", ours: with, limit: without)]
+        return figures
     }
 
     /// Milliseconds of a limit loop's processor for one round of requests.
