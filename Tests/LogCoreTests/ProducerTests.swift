@@ -179,9 +179,9 @@ import Testing
     }
 
     @Test(
-        "many producers expire in a log that nobody uses, and do not come back after a clean stop",
-        arguments: [100, 32])
-    func expiredStayAway(room: Int) throws {
+        "many producers expire, in an unused log too, and do not come back after a clean stop",
+        arguments: [(100, true), (100, false), (32, false)])
+    func expiredStayAway(room: Int, isUsed: Bool) throws {
         var scene = try Scene { $0.producerExpirationMilliseconds = 1000 }
         var (directory, log) = try scene.create()
         for id: Int64 in 0..<100 { try log.append(1, from: 0, by: id) }
@@ -189,9 +189,12 @@ import Testing
         // The snapshot at the log's end has them all, and no record follows.
         scene.configuration.maximumProducers = room
         (directory, log) = try scene.reopen()
+        // Asking opens the log.
+        if isUsed { #expect(try log.producerStates.count == 100) }
         directory.housekeeping(now: scene.now)
         scene.clock.advance(by: 1000)
         directory.housekeeping(now: scene.now)
+        if isUsed { #expect(try log.producerStates.isEmpty) }
         try directory.close()
         (directory, log) = try scene.reopen()
         #expect(try log.producerStates.isEmpty)
