@@ -35,7 +35,7 @@ final class Caller: LinkOwner, @unchecked Sendable {
     init(_ scene: ClusterScene, to node: SimulatedNode) {
         self.scene = scene
         link = ClientLink(
-            "caller", to: SimulatedNode.endpoint(of: node.id), network: scene.clients,
+            "caller", to: node.endpoint, network: scene.clients,
             judge: scene.judge
         ) { node.hasPaused(since: $0) }
     }

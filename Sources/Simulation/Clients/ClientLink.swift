@@ -42,7 +42,8 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
     private let loop: any EventLoop
     private let judge: Judge
     private let name: String
-    private let endpoint: Endpoint
+    /// Evaluated for each connection, because a node may move.
+    private let endpoint: () -> Endpoint
     /// Whether the broker had a reason not to answer what it got at that time.
     private let isExcused: (MonotonicTime) -> Bool
     private weak var owner: (any LinkOwner)?
@@ -58,7 +59,8 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
     private static let connectMilliseconds: Int64 = 3000
 
     init(
-        _ name: String, to endpoint: Endpoint = SimulatedBroker.endpoint,
+        _ name: String,
+        to endpoint: @autoclosure @escaping () -> Endpoint = SimulatedBroker.endpoint,
         network: SimulatedNetwork, judge: Judge,
         isExcused: @escaping (MonotonicTime) -> Bool = { _ in false }
     ) {
@@ -183,7 +185,7 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         guard case .resting = phase else { return }
         phase = .connecting
         network.connect(
-            to: endpoint, on: loop, options: ConnectionOptions(),
+            to: endpoint(), on: loop, options: ConnectionOptions(),
             timeoutMilliseconds: Self.connectMilliseconds
         ) { [self] connection in
             guard let connection = connection as? SimulatedConnection else {

@@ -37,7 +37,7 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
         known = topic.histories.map { _ in nil }
         links = scene.nodes.map { node in
             ClientLink(
-                name, to: SimulatedNode.endpoint(of: node.id), network: scene.clients,
+                name, to: node.endpoint, network: scene.clients,
                 judge: scene.judge
             ) { node.hasPaused(since: $0) }
         }

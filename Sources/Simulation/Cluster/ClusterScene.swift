@@ -13,6 +13,7 @@ final class ClusterScene: ClientScene {
     let trace: (any LogSink)?
     private var metadata: MetadataTrace?
     private var metadataOffset = Offset.none
+    private var relocations = 0
     /// Called with the newest metadata when a node knows more than any did before.
     var whenMetadataChanges: (MetadataImage) -> Void = { _ in }
 
@@ -55,6 +56,19 @@ final class ClusterScene: ClientScene {
         metadataOffset = image.provenance.offset
         metadata?.note(image)
         whenMetadataChanges(image)
+    }
+
+    /// Gives every node that is down a new address, and the new addresses in `controller.quorum.voters`.
+    /// Clients connect to the new addresses.
+    ///
+    /// - Parameter leavesSilence: connections to the old addresses time out instead of being refused.
+    func relocate(leavesSilence: Bool = false) throws(Violation) {
+        relocations += 1
+        let hosts = nodes.map { $0.isDown ? "node-\($0.id).site-\(relocations)" : $0.host }
+        for node in nodes where node.isDown {
+            fabric.setDark(node.host, leavesSilence)
+            try node.relocate(among: hosts)
+        }
     }
 
     /// As `within`, for what takes long to find out: it is looked at now and then.

@@ -44,10 +44,11 @@ final class SimulatedNode: @unchecked Sendable {
     }
 
     let id: Int
-    let host: String
+    private(set) var host: String
+    private let overrides: [String]
     private let fabric: Fabric
     private let judge: Judge
-    private let configuration: BrokerConfiguration
+    private var configuration: BrokerConfiguration
     private let sabotage: Sabotage
     private let seed: UInt64
     private let trace: (any LogSink)?
@@ -68,6 +69,8 @@ final class SimulatedNode: @unchecked Sendable {
     private var capacity: Int?
     /// Milliseconds that a sync takes; nil for as long as on others.
     private var slowSyncs: ClosedRange<Int64>?
+    private var isDiskFailed = false
+    private var isDiskHanging = false
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
 
@@ -83,8 +86,8 @@ final class SimulatedNode: @unchecked Sendable {
         return lastOffset
     }
 
-    static func host(of id: Int) -> String { "node-\(id)" }
-    static func endpoint(of id: Int) -> Endpoint { Endpoint(host: host(of: id), port: 9092) }
+    /// Where clients reach it.
+    var endpoint: Endpoint { Endpoint(host: host, port: 9092) }
 
     /// A node whose disk belongs to the cluster, and has nothing else.
     ///
@@ -96,36 +99,20 @@ final class SimulatedNode: @unchecked Sendable {
         judge: Judge, seed: UInt64, trace: (any LogSink)?
     ) throws(Violation) {
         self.id = id
-        host = Self.host(of: id)
+        let hosts = (1...count).map { "node-\($0)" }
+        host = hosts[id - 1]
+        self.overrides = overrides
         self.fabric = fabric
         self.judge = judge
         self.sabotage = sabotage
         self.seed = seed &+ UInt64(id) << 32
         clock = NodeClock(fabric.agenda.clock)
         self.trace = trace.map { NodeLog(name: "node-\(id)", log: $0) }
-        let voters = (1...count).map { "\($0)@\(Self.host(of: $0)):9093" }.joined(separator: ",")
-        let settings =
-            [
-                "node.id=\(id)", "log.dirs=/data",
-                "listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093",
-                "controller.listener.names=CONTROLLER", "controller.quorum.voters=\(voters)",
-                "auto.create.topics.enable=false", "log.retention.ms=-1",
-            ] + overrides
+        let settings = NodeSettings(id, hosts: hosts, overrides: overrides)
+        configuration = try settings.configuration()
         let disk = SimulatedDisk(clock: fabric.agenda.clock)
-        let command = DaemonCommandLine(.brokerd, files: disk, hostName: host)
-        let words = settings.flatMap { ["--override", $0] }
-        let cluster = "\(UUID128(high: 1, low: 2))"
-        guard
-            case .format(let format) = command.parse(words + ["--format", cluster]),
-            case .run(let configuration, _) = command.parse(words)
-        else { throw Violation("the settings are refused: \(words)") }
-        self.configuration = configuration
         let world = SimulatedWorld(disk: disk, clock: fabric.agenda.clock, seed: self.seed).world
-        do {
-            try format.run(world)
-        } catch {
-            throw Violation("node \(id) cannot be formatted: \(error)")
-        }
+        try settings.format(world)
         state = .down(disk.state.after(.processDeath))
     }
 
@@ -260,6 +247,28 @@ final class SimulatedNode: @unchecked Sendable {
         state = .down(content)
     }
 
+    /// A snapshot of its disk, as a file system takes one. The node may be running.
+    func backUp() -> DiskState { content.after(.everything) }
+
+    /// Replaces what is on the disk with a backup, and reboots the machine. The node must be down.
+    func restore(_ backup: DiskState) {
+        precondition(isDown, "node \(id) is restored while it runs")
+        var restored = backup
+        restored.powerLossCount = max(backup.powerLossCount, content.powerLossCount) + 1
+        state = .down(restored)
+        trace?(.info, "is restored from a backup")
+    }
+
+    /// Edits its listeners and `controller.quorum.voters`. The node must be down.
+    ///
+    /// - Parameter hosts: of all nodes, in the order of their ids.
+    func relocate(among hosts: [String]) throws(Violation) {
+        precondition(isDown, "node \(id) is moved while it runs")
+        configuration = try NodeSettings(id, hosts: hosts, overrides: overrides).configuration()
+        host = hosts[id - 1]
+        trace?(.info, "moves to \(host)")
+    }
+
     private func end(
         _ run: Run, _ thread: SimulatedThread?, _ survival: Survival = .processDeath
     ) {
@@ -274,15 +283,32 @@ final class SimulatedNode: @unchecked Sendable {
 
     // MARK: Trouble with the machine
 
-    /// There is room for so many bytes more on its disk, and no sync is quicker than that.
+    /// There is room for so many bytes more on its disk, and no sync is quicker than that. A file that is
+    /// deleted or truncated afterwards, such as a reserve, frees its bytes.
     func trouble(spare bytes: Int?, slowSyncs: ClosedRange<Int64>?) {
         capacity = bytes.map { content.usedBytes + $0 }
         self.slowSyncs = slowSyncs
         if let run { trouble(run) }
     }
 
+    /// Every call to its disk fails with an I/O error until `repair`, also after a restart.
+    func failDisk() {
+        isDiskFailed = true
+        if let run { trouble(run) }
+        trace?(.info, "has a failed disk")
+    }
+
+    /// Every thread that calls its disk stalls until `repair`, also after a restart. See `DiskHang`.
+    func hangDisk() {
+        isDiskHanging = true
+        if let run { trouble(run) }
+        trace?(.info, "has a disk that hangs")
+    }
+
     /// Nothing is wrong with its disk and its clock any more.
     func repair() {
+        if isDiskHanging { pauseEnd = max(pauseEnd, agenda.now) }
+        (isDiskFailed, isDiskHanging) = (false, false)
         trouble(spare: nil, slowSyncs: nil)
         clock.set(skewMilliseconds: 0)
     }
@@ -300,7 +326,11 @@ final class SimulatedNode: @unchecked Sendable {
     private func trouble(_ run: Run) {
         run.disk.faults.capacity = capacity
         run.disk.faults.slowSyncs = slowSyncs
-        if capacity != nil { run.hadTrouble.set() }
+        run.disk.faults.isFailed = isDiskFailed
+        let hang = run.lifetime.diskHang
+        run.disk.faults.hang = isDiskHanging ? hang : nil
+        if isDiskHanging { hang.begin() } else { hang.end(on: agenda) }
+        if capacity != nil || isDiskFailed || isDiskHanging { run.hadTrouble.set() }
     }
 
     /// The process does nothing for so many milliseconds.
@@ -312,8 +342,8 @@ final class SimulatedNode: @unchecked Sendable {
     /// Ends a pause.
     func goOn() { setPause(until: agenda.now) }
 
-    /// Whether it did nothing for a while since then.
-    func hasPaused(since time: MonotonicTime) -> Bool { pauseEnd >= time }
+    /// Whether it was paused since then, or may have been stalled by its disk.
+    func hasPaused(since time: MonotonicTime) -> Bool { isDiskHanging || pauseEnd >= time }
 
     private func setPause(until time: MonotonicTime) {
         pauseEnd = time

@@ -17,6 +17,10 @@ package struct DiskFaults: Sendable {
     package var failures: [Int: Failure] = [:]
     /// Bytes that all files together may have.
     package var capacity: Int?
+    /// Every call fails with an I/O error.
+    package var isFailed = false
+    /// Learns of every call, and stalls the caller while the disk hangs.
+    var hang: DiskHang?
     /// One read in so many fails.
     package var failingReads: Int?
     /// One write in so many fails, some of it done.

@@ -110,7 +110,8 @@ package final class SimulatedDisk: FileSystem {
     ) throws(Refusal) -> Result {
         try LargeAllocations.uncounted { () throws(Refusal) in
             try core.withLock { (core) throws(Refusal) in
-                if core.isOff { throw Refusal(code: EIO) }
+                if core.isOff || core.faults.isFailed { throw Refusal(code: EIO) }
+                core.faults.hang?.noteCall()
                 return try body(&core)
             }
         }

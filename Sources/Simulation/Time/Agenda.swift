@@ -129,11 +129,15 @@ package final class Lifetime: Sendable {
     /// Nanoseconds of the monotonic clock.
     private let resumption = Atomic<Int64>(0)
     private let hasPower: @Sendable () -> Bool
+    let diskHang = DiskHang()
 
     /// - Parameter hasPower: false from the moment on at which the machine goes dark.
     package init(hasPower: @escaping @Sendable () -> Bool = { true }) { self.hasPower = hasPower }
 
-    package func end() { isEnded.store(true, ordering: .relaxed) }
+    package func end() {
+        isEnded.store(true, ordering: .relaxed)
+        diskHang.abandon()
+    }
 
     /// The process does nothing until then. Its machine takes what is sent to it.
     package func pause(until time: MonotonicTime) {

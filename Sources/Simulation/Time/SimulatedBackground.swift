@@ -51,9 +51,7 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         let delay = agenda.choose(isBusy ? Self.busyLatency : Self.latency)
         agenda.after(microseconds: delay) { [self] in
             let index = sharedThreads == nil ? lane.rawValue : 0
-            let begin: Agenda.Job = { [self] in
-                if lane == .cleaning { beginInParts(job, index) } else { run(job, index) }
-            }
+            let begin: Agenda.Job = { [self] in self.begin(job, of: lane, index) }
             if lanes[index].running < sharedThreads ?? lane.threadCount {
                 lanes[index].running += 1
                 begin()
@@ -64,12 +62,20 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         return true
     }
 
+    private func begin(_ job: @escaping Agenda.Job, of lane: BackgroundLane, _ index: Int) {
+        if lifetime.diskHang.isActive, ![.producing, .requests, .lookup].contains(lane) {
+            return lifetime.diskHang.wait { [self] in begin(job, of: lane, index) }
+        }
+        if lane == .cleaning { beginInParts(job, index) } else { run(job, index) }
+    }
+
     private func run(_ job: @escaping Agenda.Job, _ lane: Int) {
         if let time = lifetime.resumption(at: agenda.now) {
             agenda.at(time) { [self] in run(job, lane) }
             return
         }
         let end = agenda.clock.onOwnTime { if !lifetime.hasEnded { job() } }
+        if lifetime.diskHang.takeStall() { return lifetime.diskHang.wait { [self] in ended(lane) } }
         agenda.at(end) { [self] in ended(lane) }
     }
 

@@ -7,7 +7,8 @@ internal import Synchronization
 /// States: *idle*; *awaited*, with a turn on the agenda; *running* a turn. A turn runs the jobs that
 /// are there when it begins, the timers that are due then, and the jobs that these have added. It
 /// takes time by what is done in it (`WorkCosts`), and all that comes meanwhile waits for the next
-/// one. A process that has ended runs nothing more.
+/// one. After a turn that called a hanging disk the loop is *stalled* until the hang ends.
+/// A process that has ended runs nothing more.
 ///
 /// The moments at which turns begin, and how late timers fire, are the seed's choice. Equal deadlines
 /// are equally late, so their jobs keep their order.
@@ -30,6 +31,7 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
     private var turnBegan: MonotonicTime?
     /// When the last turn was over.
     private var free = MonotonicTime(nanoseconds: 0)
+    private var isStalled = false
 
     /// From asking to the begin of a turn, in microseconds.
     private static let latency: ClosedRange<Int64> = 1...100
@@ -128,7 +130,7 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
 
     private func turn() {
         next = nil
-        if lifetime.isOver { return }
+        if lifetime.isOver || isStalled { return }
         if let time = lifetime.resumption(at: agenda.now) { return awaitTurn(at: time) }
         let began = agenda.now
         turnBegan = began
@@ -141,7 +143,13 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
             runJobs()
         }
         turnBegan = nil
-        if !jobs.isEmpty {
+        if lifetime.diskHang.takeStall() {
+            isStalled = true
+            lifetime.diskHang.wait { [self] in
+                isStalled = false
+                awaitTurn(at: agenda.now)
+            }
+        } else if !jobs.isEmpty {
             awaitTurn(at: free)
         } else if let deadline = timers.nextDeadline() {
             awaitTurn(at: deadline)

@@ -69,6 +69,9 @@ final class SimulatedThread: @unchecked Sendable {
         }
         var pause = Pause.over
         let end = clock.onOwnTime { pause = goOn() }
+        if lifetime.diskHang.takeStall() {
+            return lifetime.diskHang.wait { [self] in run(on: agenda, lifetime, then: ended) }
+        }
         switch pause {
         case .asleep(let time):
             busyUntil = time

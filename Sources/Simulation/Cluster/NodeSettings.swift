@@ -1,0 +1,50 @@
+internal import ApusPrimitives
+internal import ApusServer
+
+/// The command line of a simulated node.
+struct NodeSettings {
+    private let id: Int
+    private let host: String
+    private let words: [String]
+
+    /// - Parameters:
+    ///   - hosts: of all nodes, which are numbered from 1 on.
+    ///   - overrides: settings, `key=value`.
+    init(_ id: Int, hosts: [String], overrides: [String]) {
+        let host = hosts[id - 1]
+        let voters = zip(1..., hosts).map { "\($0)@\($1):9093" }.joined(separator: ",")
+        let settings =
+            [
+                "node.id=\(id)", "log.dirs=/data",
+                "listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093",
+                "controller.listener.names=CONTROLLER", "controller.quorum.voters=\(voters)",
+                "auto.create.topics.enable=false", "log.retention.ms=-1",
+            ] + overrides
+        (self.id, self.host) = (id, host)
+        words = settings.flatMap { ["--override", $0] }
+    }
+
+    private var command: DaemonCommandLine {
+        DaemonCommandLine(.brokerd, files: SimulatedDisk(), hostName: host)
+    }
+
+    func configuration() throws(Violation) -> BrokerConfiguration {
+        guard case .run(let configuration, _) = command.parse(words) else {
+            throw Violation("the settings are refused: \(words)")
+        }
+        return configuration
+    }
+
+    /// Makes the world's disk one of the cluster's.
+    func format(_ world: World) throws(Violation) {
+        let cluster = "\(UUID128(high: 1, low: 2))"
+        guard case .format(let format) = command.parse(words + ["--format", cluster]) else {
+            throw Violation("the settings are refused: \(words)")
+        }
+        do {
+            try format.run(world)
+        } catch {
+            throw Violation("node \(id) cannot be formatted: \(error)")
+        }
+    }
+}
