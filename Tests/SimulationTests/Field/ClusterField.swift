@@ -21,14 +21,14 @@ final class ClusterField {
 
     init(
         of count: Int = 3, seed: UInt64 = 1, settings: [(String, String)] = [],
-        sabotage: Sabotage = .none
+        overrides: [String] = [], sabotage: Sabotage = .none
     ) throws {
         scene = try ClusterScene(
             of: count, seed: seed,
             overrides: [
                 "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=1000",
                 "broker.heartbeat.interval.ms=200", "offsets.topic.num.partitions=1",
-            ], sabotage: sabotage)
+            ] + overrides, sabotage: sabotage)
         scene.fabric.weather = .calm
         random = SeededRandom(seed: seed)
         replicas = Array(Int32(count) - 2...Int32(count))
