@@ -22,7 +22,7 @@ enum CommandLineTool {
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
         The name `log` stands for all that begin with `logcore-`, so do `groups` and `replication`.
-          --results         also write the table to \(Results.path)
+          --results         replace \(Results.path) with the table of this run
           --rounds N        repeat each measurement N times; the best counts (3)
           --scale X         multiply the amounts of data by X (1)
           --directory PATH  where files are written while measuring (/tmp)
@@ -74,7 +74,7 @@ enum CommandLineTool {
         }
         if arguments.isEmpty { return complain(usage, status: 2) }
         if names.isEmpty { names = scenarios.map(\.name) }
-        let command = "Benchmarks " + arguments.joined(separator: " ")
+        let command = "scripts/bench " + arguments.joined(separator: " ")
         return measure(names, bench, command: writesResults ? command : nil)
     }
 
@@ -93,7 +93,10 @@ enum CommandLineTool {
                 if scenario.isTest, figures.contains(where: { $0.isMet == false }) {
                     status = complain("\(name): over a threshold", status: 1)
                 }
-            } catch { status = complain("\(name): \(error)", status: 1) }
+            } catch {
+                results.failed.append(name)
+                status = complain("\(name): \(error)", status: 1)
+            }
         }
         guard let command else { return status }
         do throws(BenchmarkFailed) {

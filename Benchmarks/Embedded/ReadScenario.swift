@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 internal import LogCore
 
-/// Records read through the embedding face, one after another and at random places, beside bare
+/// Records read through the embedding API, one after another and at random places, beside bare
 /// reads of the same file, which hand out no records.
 struct ReadScenario: Scenario {
     let name = "logcore-read"

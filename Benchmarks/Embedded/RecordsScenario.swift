@@ -2,14 +2,14 @@ internal import ApusPrimitives
 internal import Glibc
 internal import LogCore
 
-/// 100-byte records appended through the embedding face by one thread, beside what a Swift program
+/// 100-byte records appended through the embedding API by one thread, beside what a Swift program
 /// takes otherwise: a table of SQLite, and a plain file.
 ///
 /// The same records, as many to a batch (to a transaction, to a `write`), in the same run. SQLite
 /// in WAL mode, with synchronous=NORMAL where neither waits for the disk and FULL where both do.
 struct RecordsScenario: Scenario {
     let name = "logcore-records"
-    let summary = "records through the embedding face, beside SQLite and a plain file"
+    let summary = "records through the embedding API, beside SQLite and a plain file"
 
     private static let recordBytes = 100
     private static let batches = [1, 100, 1000]

@@ -4,7 +4,7 @@ internal import ApusPrimitives
 struct GroupSettleScenario: Scenario {
     let name = "groups-settle"
     let summary =
-        "500 members in a group, 10,000 in 1,000: rebalances, and time until all have a share"
+        "500 members in a group, 10,000 in 1,000: rebalances, and time until all are assigned"
 
     private static let topic = "shared"
 
@@ -42,7 +42,7 @@ struct GroupSettleScenario: Scenario {
         }
         let what = "\(total) members, \(Member.protocolName) protocol, \(groups) group(s)"
         return [
-            Figure(what: what + ": until all have a share", unit: "s", ours: seconds),
+            Figure(what: what + ": until all are assigned", unit: "s", ours: seconds),
             Figure(what: what + ": broker CPU", unit: "s", ours: processor),
             Figure(
                 what: what + ": rebalances of a group", unit: "at most", ours: Double(most),

@@ -5,6 +5,8 @@ internal import Glibc
 struct Results {
     static let path = "Benchmarks/RESULTS.md"
     private var rows: [(scenario: String, figure: Figure)] = []
+    /// Scenarios that could not be carried out.
+    var failed: [String] = []
 
     mutating func add(_ figures: [Figure], of scenario: String) {
         for figure in figures { rows.append((scenario, figure)) }
@@ -21,14 +23,14 @@ struct Results {
         return line
     }
 
-    /// Replaces what the file has before its first section. The command says what was run.
+    /// Replaces the whole file, so that it never mixes the figures of two runs.
     func write(command: String) throws(BenchmarkFailed) {
         var text = """
             # Results
 
-            Written by `\(command)` on \(Self.date()), \(Self.machine()).
-            Made again by `scripts/bench`. A limit is a bare loop that does the least the machine must
-            do for the same work, in the same run; compare ratios, not figures, between machines.
+            Written by `\(command)` on \(Self.machine()). Do not edit.
+            The limit is the least that the machine must do for the same work, measured in the same run.
+            Between machines, compare ratios. [Performance](../docs/performance.md) explains the method.
 
             | scenario | what | ours | limit | ratio | unit | budget | |
             |---|---|---:|---:|---:|---|---|---|
@@ -42,24 +44,13 @@ struct Results {
             ]
             text += "| " + cells.joined(separator: " | ") + " |\n"
         }
+        if !failed.isEmpty {
+            text += "\nFailed, and so missing here: \(failed.joined(separator: ", ")).\n"
+        }
         do throws(FileError) {
-            let before = try PosixFileSystem().readAll(Self.path, limit: 1 << 20).text ?? ""
-            let sections = before.split(separator: "\n", omittingEmptySubsequences: false).drop {
-                !$0.hasPrefix("## ")
-            }
-            text += "\n" + sections.joined(separator: "\n")
             let file = try PosixFileSystem().open(Self.path, .replace)
             try file.write(Bytes(text), at: 0)
         } catch { throw BenchmarkFailed("\(error)") }
-    }
-
-    private static func date() -> String {
-        var seconds = time_t(PosixClock().wall().rawValue / 1000)
-        var parts = unsafe tm()
-        unsafe gmtime_r(&seconds, &parts)
-        func two(_ number: CInt) -> String { number < 10 ? "0\(number)" : String(number) }
-        let day = unsafe "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
-        return unsafe "\(day) \(two(parts.tm_hour)):\(two(parts.tm_min)) UTC"
     }
 
     private static func machine() -> String {

@@ -59,14 +59,15 @@ struct Workbench: Sendable {
             ChildProcess(Self.executable, ["serve"] + arguments, errors: directory + "/limit.log"))
     }
 
-    /// Starts a broker that keeps its data in `directory`.
+    /// Starts a broker that keeps its data in `directory`. It serves the console, as a default broker
+    /// does; with port 0 in `listeners` that has to be asked for.
     func startBroker(in directory: String, _ overrides: [String] = [])
         throws(BenchmarkFailed) -> Served
     {
-        try Served(spawnBroker(in: directory, overrides))
+        try Served(spawnBroker(in: directory, ["console.listener=127.0.0.1:0"] + overrides))
     }
 
-    /// The same, without waiting until it is ready.
+    /// The same, without the console and without waiting until it is ready.
     ///
     /// - Parameter tool: a command that runs it.
     func spawnBroker(in directory: String, _ overrides: [String], under tool: [String] = [])

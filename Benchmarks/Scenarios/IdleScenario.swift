@@ -32,7 +32,8 @@ struct IdleScenario: Scenario {
         try broker.stop()
         return [
             Figure(
-                what: "resident memory", unit: "MB", ours: resident / 1e6, budget: .atMost(8)),
+                what: "resident memory, with the console", unit: "MB", ours: resident / 1e6,
+                budget: .atMost(8)),
             Figure(
                 what: "wake-ups", unit: "1/s", ours: woken / Double(Self.watchedSeconds),
                 budget: .atMost(2)),
@@ -62,10 +63,10 @@ struct IdleScenario: Scenario {
         let many = try restarted(adding: "many", Self.partitions)
         return [
             Figure(
-                what: "memory of an idle partition more", unit: "bytes",
+                what: "memory per idle partition", unit: "bytes",
                 ours: (many.memory - few.memory) / Double(Self.partitions), budget: .atMost(4096)),
             Figure(
-                what: "descriptors of an idle partition more", unit: "",
+                what: "descriptors per idle partition", unit: "",
                 ours: (many.descriptors - few.descriptors) / Double(Self.partitions),
                 budget: .atMost(0)),
         ]

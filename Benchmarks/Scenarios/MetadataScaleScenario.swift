@@ -6,7 +6,7 @@ internal import ApusWireProtocol
 struct MetadataScaleScenario: Scenario {
     let name = "metadata"
     let summary =
-        "a controller's change, and 100,000 partitions: making them, one change, memory, start"
+        "a controller's change, and 100,000 partitions: creation, one change, memory, start"
 
     /// The most in one request.
     private static let atOnce = 10_000
@@ -47,7 +47,8 @@ struct MetadataScaleScenario: Scenario {
             try started.stop()
             return [
                 Figure(
-                    what: "a topic made, beside a request that changes nothing, a write and a sync",
+                    what:
+                        "topic creation, beside a request that changes nothing, a write and a sync",
                     unit: "ms", ours: few, limit: bare, budget: .ratioAtMost(2)),
                 Figure(
                     what: "\(Self.atOnce) partitions of one topic, in one request", unit: "ms",

@@ -25,7 +25,7 @@ struct SmallRequestsScenario: Scenario {
             Figure(
                 what: "requests a second of CPU", unit: "1/CPU s", ours: ours, limit: limit,
                 budget: .atLeast(600_000)),
-            Figure(what: "requests a second, by the clock", unit: "1/s", ours: wall),
+            Figure(what: "requests a second, elapsed time", unit: "1/s", ours: wall),
         ]
     }
 

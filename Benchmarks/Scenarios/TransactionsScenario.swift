@@ -41,7 +41,7 @@ struct TransactionsScenario: Scenario {
                     budget: partitions == 10 ? .ratioAtMost(1.5) : nil))
             figures.append(
                 Figure(
-                    what: "the same, by the clock, one after another", unit: "ms", ours: clock))
+                    what: "the same, elapsed time, sequential", unit: "ms", ours: clock))
         }
         let others: [(String, TransactionProducer.Kind)] = [
             ("over 10 partitions, by a client with KIP-890", .secondGeneration),
