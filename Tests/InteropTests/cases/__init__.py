@@ -24,6 +24,7 @@ MODULES = (
     "three_brokers",
     "reassignment",
     "shell",
+    "manual",
     "crash",
     "volume",
     "stopping",
