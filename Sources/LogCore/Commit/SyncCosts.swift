@@ -1,6 +1,6 @@
 /// Chooses between a sync of each file and one of the whole file system, by what each has cost.
 ///
-/// Starts from what was measured (docs/durability.md): one `syncfs` is the cheaper from four files
+/// Starts from what was measured (docs/performance.md): one `syncfs` is the cheaper from four files
 /// on. Then it learns, because a whole file system's sync waits for other processes' data too: a
 /// costly one is not tried again until its memory has faded.
 struct SyncCosts: Sendable {
