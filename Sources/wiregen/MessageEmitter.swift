@@ -141,6 +141,9 @@ struct MessageEmitter {
         case .records:
             return "try reader.readRecords(\(nullability(field) ?? "nullable: false"), \(compact))"
         case .structure(let name):
+            if field.isTaggedNullableStructure {
+                return "try reader.readTaggedNullable(\(name).self, version: version)"
+            }
             return field.isOptional
                 ? "try reader.readNullable(\(name).self, version: version)"
                 : "try \(name)(from: &reader, version: version)"
@@ -172,9 +175,9 @@ struct MessageEmitter {
         output.line("var tags = TagWriter(unknownTaggedFields)")
         for field in tagged {
             let when = condition(field.versions, in: flexible ?? structure.versions)
-            let clauses = [when, field.comparison(equal: false)].compactMap { $0 }.joined(
-                separator: ", ")
-            output.block("if \(clauses)") { output in
+            let isSet = field.isTaggedNullableStructure ? nil : field.comparison(equal: false)
+            let clauses = [when, isSet].compactMap { $0 }.joined(separator: ", ")
+            output.block(clauses.isEmpty ? "do" : "if \(clauses)") { output in
                 output.line("var field = ByteWriter(capacity: 64)")
                 output.line(write(field, to: "field"))
                 output.line("tags.add(\(field.tag ?? 0), field.finish())")
@@ -205,6 +208,9 @@ struct MessageEmitter {
             let nullable = nullability(field) ?? "nullable: false"
             return "\(writer).write(records: \(name), \(nullable), \(compact))"
         case .structure:
+            if field.isTaggedNullableStructure {
+                return "\(writer).write(taggedNullable: \(name), version: version)"
+            }
             return field.isOptional
                 ? "\(writer).write(nullable: \(name), version: version)"
                 : "\(name).encode(into: &\(writer), version: version)"
@@ -225,6 +231,11 @@ struct MessageEmitter {
 }
 
 extension Field {
+    /// Such a field is written even when it is null: Kafka reads an absent tag as an empty structure.
+    package var isTaggedNullableStructure: Bool {
+        if case .structure = base { tag != nil && isOptional && !isArray } else { false }
+    }
+
     /// Whether the value is written with a length whose form depends on the version.
     var hasLength: Bool {
         switch base {

@@ -13,6 +13,8 @@ package struct ApiVersionsRequest: RequestMessage {
 
     package var clientSoftwareName: String = ""
     package var clientSoftwareVersion: String = ""
+    /// An extension of Apus: asks for `wallClockMs`. Kafka ignores it.
+    package var includeWallClock: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -24,7 +26,13 @@ package struct ApiVersionsRequest: RequestMessage {
             clientSoftwareVersion = try reader.readString(compact: true)
         }
         if version >= 3 {
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: includeWallClock = try reader.readBool()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
     }
 
@@ -34,7 +42,13 @@ package struct ApiVersionsRequest: RequestMessage {
             writer.write(string: clientSoftwareVersion, compact: true)
         }
         if version >= 3 {
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if includeWallClock {
+                var field = ByteWriter(capacity: 64)
+                field.write(includeWallClock)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }
@@ -52,6 +66,8 @@ package struct ApiVersionsResponse: ResponseMessage {
     package var finalizedFeaturesEpoch: Int64 = -1
     package var finalizedFeatures: [FinalizedFeatureKey] = []
     package var zkMigrationReady: Bool = false
+    /// An extension of Apus: the time of day on the broker, if the request asks for it.
+    package var wallClockMs: Int64 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -74,6 +90,7 @@ package struct ApiVersionsResponse: ResponseMessage {
                 case 2: finalizedFeatures = try reader.readArray(
                     of: FinalizedFeatureKey.self, compact: true, version: version)
                 case 3: zkMigrationReady = try reader.readBool()
+                case 10000: wallClockMs = try reader.readInt64()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -108,6 +125,11 @@ package struct ApiVersionsResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(zkMigrationReady)
                 tags.add(3, field.finish())
+            }
+            if wallClockMs != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(wallClockMs)
+                tags.add(10000, field.finish())
             }
             tags.finish(into: &writer)
         }

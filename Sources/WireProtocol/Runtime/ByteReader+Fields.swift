@@ -26,6 +26,14 @@ extension ByteReader {
         return try Structure(from: &self, version: version)
     }
 
+    /// A structure in a tagged field, after a varint that is 0 for null.
+    mutating func readTaggedNullable<Structure: WireMessage>(
+        _: Structure.Type, version: Int16
+    ) throws(DecodeError) -> Structure? {
+        if try readUnsignedVarint() == 0 { return nil }
+        return try Structure(from: &self, version: version)
+    }
+
     // MARK: Arrays
 
     private mutating func readCount(nullable: Bool, compact: Bool) throws(DecodeError) -> Int? {

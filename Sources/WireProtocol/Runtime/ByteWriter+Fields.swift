@@ -20,6 +20,12 @@ extension ByteWriter {
         structure?.encode(into: &self, version: version)
     }
 
+    /// A structure in a tagged field, after a varint that is 0 for null.
+    mutating func write(taggedNullable structure: (some WireMessage)?, version: Int16) {
+        write((structure == nil ? 0 : 1) as Int8)
+        structure?.encode(into: &self, version: version)
+    }
+
     // MARK: Arrays
 
     /// Compiled once for each type of element.

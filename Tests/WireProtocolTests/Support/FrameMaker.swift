@@ -42,9 +42,9 @@ struct FrameMaker {
         let present = structure.fields.filter { $0.versions.contains(Int(version)) }
         for field in present where field.tag == nil { append(field) }
         guard isFlexible else { return }
-        let known = present.filter { $0.tag != nil && isHeads() }
+        let known = present.filter { $0.tag != nil && ($0.isTaggedNullableStructure || isHeads()) }
             .sorted { ($0.tag ?? 0) < ($1.tag ?? 0) }
-        let unknown = (0..<Int.random(in: 0...2, using: &numbers)).map { 100 + 77 * $0 }
+        let unknown = (0..<Int.random(in: 0...2, using: &numbers)).map { 20_000 + 77 * $0 }
         append(varint: known.count + unknown.count)
         for field in known { append(tag: field.tag ?? 0) { $0.append(field) } }
         for tag in unknown {
@@ -85,6 +85,9 @@ struct FrameMaker {
             isNull ? append(narrowLength: nil) : append(element: field)
         case .bytes, .records:
             isNull ? append(wideLength: nil) : append(element: field)
+        case .structure where field.isTaggedNullableStructure:
+            bytes.append(isHeads() ? 1 : 0)
+            if bytes.last == 1 { append(element: field) }
         case .structure:
             if field.isOptional { bytes.append(isNull ? 0xff : 1) }
             if !isNull { append(element: field) }

@@ -58,7 +58,7 @@ package struct ConsumerGroupMemberMetadataValue: VersionedMessage {
         var tags = try TagCursor(&reader)
         while try tags.advance(&reader) {
             switch tags.tag {
-            case 0: classicMemberMetadata = try reader.readNullable(
+            case 0: classicMemberMetadata = try reader.readTaggedNullable(
                 ClassicMemberMetadata.self, version: version)
             default: unknownTaggedFields.append(try tags.unknown(&reader))
             }
@@ -75,9 +75,9 @@ package struct ConsumerGroupMemberMetadataValue: VersionedMessage {
         writer.write(rebalanceTimeoutMs)
         writer.write(string: serverAssignor, nullable: true, compact: true)
         var tags = TagWriter(unknownTaggedFields)
-        if classicMemberMetadata != nil {
+        do {
             var field = ByteWriter(capacity: 64)
-            field.write(nullable: classicMemberMetadata, version: version)
+            field.write(taggedNullable: classicMemberMetadata, version: version)
             tags.add(0, field.finish())
         }
         tags.finish(into: &writer)

@@ -30,6 +30,7 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: VersionedMessage {
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var assignmentEpoch: Int32 = 0
+    package var assignmentTimestamp: Int64 = 0
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -37,11 +38,23 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: VersionedMessage {
     package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
         try reader.check(version, in: Self.versions)
         assignmentEpoch = try reader.readInt32()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: assignmentTimestamp = try reader.readInt64()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(assignmentEpoch)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if assignmentTimestamp != 0 {
+            var field = ByteWriter(capacity: 64)
+            field.write(assignmentTimestamp)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 }

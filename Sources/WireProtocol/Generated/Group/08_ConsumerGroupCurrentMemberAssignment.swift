@@ -65,6 +65,8 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: VersionedMessage {
     package struct TopicPartitions: WireMessage {
         package var topicId: UUID128 = .zero
         package var partitions: [Int32] = []
+        /// For each partition, the member epoch in which the member was given it.
+        package var assignmentEpochs: [Int32]?
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -72,13 +74,26 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: VersionedMessage {
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             topicId = try reader.readUUID()
             partitions = try reader.readIntegers(Int32.self, compact: true)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 0: assignmentEpochs = try reader.readIntegers(
+                    Int32.self, nullable: true, compact: true)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(topicId)
             writer.write(integers: partitions, compact: true)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if assignmentEpochs != nil {
+                var field = ByteWriter(capacity: 64)
+                field.write(integers: assignmentEpochs, nullable: true, compact: true)
+                tags.add(0, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }
