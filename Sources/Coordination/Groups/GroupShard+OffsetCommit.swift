@@ -48,12 +48,11 @@ extension GroupShard {
         if isClassic != nil { return }
         let isConsumer: Void? = try withConsumer(request.groupId) { (group) throws(Refusal) in
             if !isTransactional {
-                return try group.checkCommit(
-                    member: request.memberId, epoch: generation, version: call.version)
+                return try group.checkCommit(request, version: call.version)
             }
             if generation < 0, request.memberId.isEmpty, request.groupInstanceId == nil { return }
             do throws(Refusal) {
-                try group.checkCommit(member: request.memberId, epoch: generation, version: nil)
+                try group.checkCommit(request, version: nil)
             } catch  where error.code == .staleMemberEpoch {
                 // Transactional producers do not know that error.
                 throw Refusal(.illegalGeneration, error.message)

@@ -82,7 +82,11 @@ extension ConsumerGroup {
                 if isJoining { return ConsumerMember(id: request.memberId) }
                 throw .noInstance(instance)
             }
-            if isJoining {
+            // A fenced member joins again under its own id, and has not released its instance id.
+            let isRejoining =
+                current.id == request.memberId && current.state.epoch != .leavingForNow
+                && !current.isClassic
+            if isJoining, !isRejoining {
                 guard current.state.epoch == .leavingForNow || current.isClassic else {
                     throw Refusal(
                         .unreleasedInstanceId,
@@ -120,13 +124,14 @@ extension ConsumerGroup {
     }
 
     /// A member may be one epoch behind if the last answer did not reach it: it must not have more
-    /// than it was given since.
+    /// than it was given since. Epoch 0 is always accepted: a fenced member has given up its
+    /// partitions and joins again (KAFKA-19233).
     private func checkEpoch(
         of member: ConsumerMember, _ request: ConsumerGroupHeartbeatRequest
     ) throws(Refusal) {
         let theirs = GroupEpoch(request.memberEpoch)
         let ours = member.state.epoch
-        if theirs == ours { return }
+        if theirs == ours || theirs == .joining { return }
         if theirs < ours, theirs == member.state.previousEpoch,
             let owned = request.ownedPartitions, owned.isSubset(of: member.state.assigned)
         {

@@ -3,11 +3,12 @@ internal import ApusWireProtocol
 
 /// Who may touch the group's offsets.
 extension ConsumerGroup {
-    /// Throws unless the member may store offsets, at exactly its epoch: whoever is not up to date
-    /// may no longer have the partition.
+    /// Throws unless the member may commit these offsets. An earlier epoch than its current one is
+    /// accepted only if it has held every partition of the request since then (KIP-1251).
     ///
     /// - Parameter version: of OffsetCommit; nil for one within a transaction.
-    func checkCommit(member: String, epoch: Int32, version: Int16?) throws(Refusal) {
+    func checkCommit(_ request: OffsetCommitRequest, version: Int16?) throws(Refusal) {
+        let (member, epoch) = (request.memberId, request.generationIdOrMemberEpoch)
         // Tools, and consumers that assign partitions to themselves.
         if epoch < 0 && isEmpty { return }
         guard let known = image.members[member] else { throw .noMember(member, group: id) }
@@ -16,6 +17,15 @@ extension ConsumerGroup {
                 .unsupportedVersion,
                 "OffsetCommit version 9 or above must be used by members using the modern group "
                     + "protocol.")
+        }
+        if GroupEpoch(epoch) < known.state.epoch {
+            let held = known.state.held(since: GroupEpoch(epoch))
+            let ownsAll = request.topics.allSatisfy { topic in
+                topic.partitions.allSatisfy {
+                    held.contains(PartitionIndex($0.partitionIndex), of: topic.topicId)
+                }
+            }
+            if ownsAll { return }
         }
         try check(epoch, of: known)
     }

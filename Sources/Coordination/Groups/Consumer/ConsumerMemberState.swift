@@ -28,6 +28,8 @@ struct ConsumerMemberState: Equatable, Sendable {
     /// What it may read.
     var assigned: AssignedPartitions
     var progress: Progress
+    /// When it was given each partition that it holds.
+    var assignmentEpochs = AssignmentEpochs()
 
     static let joining = ConsumerMemberState(
         epoch: .joining, previousEpoch: .joining, assigned: .none, progress: .stable)
@@ -39,6 +41,11 @@ struct ConsumerMemberState: Equatable, Sendable {
 
     /// All that nobody else may have.
     var held: AssignedPartitions { assigned.union(pending) }
+
+    /// What it has held without interruption since an epoch.
+    func held(since epoch: GroupEpoch) -> AssignedPartitions {
+        assignmentEpochs.assigned(upTo: epoch).intersection(held)
+    }
 
     func isReconciled(to epoch: GroupEpoch) -> Bool {
         self.epoch == epoch && progress == .stable
@@ -81,11 +88,14 @@ extension ConsumerMemberState {
         next.assigned = kept
         if mayHave(surplus) {
             next.progress = .revoking(pending: surplus)
+            next.assignmentEpochs.keep(only: assigned)
             return next
         }
         let missing = target.partitions.subtracting(kept)
         let free = missing.filter(isFree)
         next.assigned = kept.union(free)
+        next.assignmentEpochs.keep(only: kept)
+        next.assignmentEpochs.add(free, in: target.epoch)
         next.progress = free == missing ? .stable : .waiting
         next.enter(target.epoch)
         return next
@@ -112,14 +122,17 @@ extension ConsumerMemberState {
             progress = .revoking(pending: AssignedPartitions(value.partitionsPendingRevocation))
         default: progress = .waiting
         }
+        assignmentEpochs = AssignmentEpochs(
+            value.assignedPartitions + value.partitionsPendingRevocation,
+            default: max(epoch, .joining))
     }
 
     var value: ConsumerGroupCurrentMemberAssignmentValue {
         var value = ConsumerGroupCurrentMemberAssignmentValue()
         value.memberEpoch = epoch.rawValue
         value.previousMemberEpoch = previousEpoch.rawValue
-        value.assignedPartitions = assigned.topics.map { .init($0) }
-        value.partitionsPendingRevocation = pending.topics.map { .init($0) }
+        value.assignedPartitions = assignmentEpochs.entries(for: assigned, default: epoch)
+        value.partitionsPendingRevocation = assignmentEpochs.entries(for: pending, default: epoch)
         switch progress {
         case .stable: value.state = 0
         case .revoking: value.state = 1
