@@ -4,8 +4,8 @@ internal import ApusWireProtocol
 internal import LogCore
 
 /// DescribeProducers, version 0 (KIP-664): the producers a partition remembers, and where the open
-/// transaction of each began, by which one that hangs is found. A partition that is named again is
-/// passed over.
+/// transaction of each began, by which one that hangs is found. Every replica responds, not only the
+/// leader. A partition that is named again is passed over.
 struct DescribeProducersHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 
@@ -22,7 +22,7 @@ struct DescribeProducersHandler: RequestHandler {
                 var part = DescribeProducersResponse.PartitionResponse()
                 part.partitionIndex = index
                 do throws(Refusal) {
-                    let partition = try cluster.partition(topic.name, index)
+                    let partition = try cluster.replica(topic.name, index)
                     part.activeProducers = try partition.rememberedProducers().map { known in
                         var state = DescribeProducersResponse.ProducerState()
                         state.producerId = known.id.rawValue
