@@ -27,6 +27,8 @@ final class ClusterFixture {
     var quorum: Quorum
     /// What one node has beside.
     var ownSettings: [Int: [String]] = [:]
+    /// Nodes that have another clock than the machine's.
+    var clocks: [Int: any Clock] = [:]
 
     /// - Parameters:
     ///   - settings: `key=value`, for all nodes; `#` stands for a node's number.
@@ -117,8 +119,11 @@ final class ClusterFixture {
             return (number, configuration)
         }
         let threads = try configurations.map { number, configuration in
-            try PosixThread(name: "node-\(number)") {
-                let world = World.posix(log: log)
+            try PosixThread(name: "node-\(number)") { [clock = clocks[number]] in
+                let posix = World.posix(log: log)
+                let world = World(
+                    clock: clock ?? posix.clock, random: posix.random, files: posix.files,
+                    background: posix.background, log: log)
                 if let line = late[number] {
                     try? eventually { log.all.contains { $0.contains(line) } }
                 }

@@ -14,17 +14,28 @@ extension LogDirectory {
 
     /// Retention, rolling and flushing by age, and the removals that are due. Blocks; for a
     /// background thread, every few minutes.
-    package func housekeeping(now: Timestamp) {
+    ///
+    /// - Parameter expiresByAge: whether this replica decides which of a partition's records are too old.
+    /// - Returns: the partitions of which segments were deleted.
+    @discardableResult
+    package func housekeeping(
+        now: Timestamp, expiresByAge: (TopicPartition) -> Bool = { _ in true }
+    ) -> [TopicPartition] {
         let logs = logs
         var due: [Log] = []
+        var trimmed: [TopicPartition] = []
         for log in logs {
             attempt(log) { () throws(LogError) in
-                if try log.runHousekeeping(now: now) { due.append(log) }
+                let outcome = try log.runHousekeeping(
+                    now: now, expiresByAge: expiresByAge(log.topicPartition))
+                if outcome.isFlushDue { due.append(log) }
+                if outcome.isTrimmed { trimmed.append(log.topicPartition) }
             }
         }
         for (log, error) in context.commits.flush(due) { logFailure(error, of: log) }
         for log in logs { attempt(log) { () throws(LogError) in try log.closeIdleFiles() } }
         runDeferredDeletions(now: context.world.clock.monotonic())
+        return trimmed
     }
 
     private func attempt(_ log: Log, _ work: () throws(LogError) -> Void) {

@@ -3,17 +3,21 @@ package import ApusPrimitives
 extension Log {
     /// Deletes what retention no longer keeps. Returns how many segments went: none of a log that
     /// nobody has claimed. Blocks.
+    ///
+    /// - Parameter byAge: false where another replica decides which records are too old, and says so
+    ///   by the log start offset.
     @discardableResult
-    package func applyRetention(now: Timestamp) throws(LogError) -> Int {
+    package func applyRetention(now: Timestamp, byAge: Bool = true) throws(LogError) -> Int {
         guard isClaimed else { return 0 }
         return try restructure { () throws(LogError) in
-            if let oldest = configuration.oldestKept(at: now) {
+            if byAge, let oldest = configuration.oldestKept(at: now) {
                 try checkTimes(olderThan: oldest, from: .zero)
             }
             let mark = highWatermark
             let doomed = try withContents { (contents, configuration) throws(LogError) in
                 try contents.retire(
-                    now: now, highWatermark: mark ?? contents.endOffset, configuration)
+                    now: now, byAge: byAge, highWatermark: mark ?? contents.endOffset, configuration
+                )
             }
             if doomed > 0 { try deleteOldest(doomed) }
             return doomed
@@ -47,16 +51,18 @@ extension Log {
         }
     }
 
-    /// Retention, rolling by age, forgetting of silent producers. Returns whether the log is to be
-    /// flushed, for its age or because segments were left.
+    /// Retention, rolling by age, forgetting of silent producers. Returns whether segments were
+    /// deleted, and whether the log is to be flushed, for its age or because segments were left.
     ///
     /// A log that nobody has opened since a clean stop is opened for this once, and again when
     /// retention may have something to do; in between it costs nothing. One that nobody has claimed
     /// is left alone.
-    func runHousekeeping(now: Timestamp) throws(LogError) -> Bool {
-        if !isClaimed || isQuiet(at: now) { return false }
+    func runHousekeeping(
+        now: Timestamp, expiresByAge: Bool
+    ) throws(LogError) -> (isTrimmed: Bool, isFlushDue: Bool) {
+        if !isClaimed || isQuiet(at: now) { return (false, false) }
         let wasOpen = isOpen
-        try applyRetention(now: now)
+        let deleted = try applyRetention(now: now, byAge: expiresByAge)
         // A truncation must not find a segment that was made meanwhile.
         let isFlushDue = try restructure { () throws(LogError) in
             try withContents { (contents, configuration) throws(LogError) in
@@ -71,7 +77,7 @@ extension Log {
                 try contents.nextExpiry(now: now, configuration)
             }
         }
-        return isFlushDue
+        return (deleted > 0, isFlushDue)
     }
 
     /// Closes files that nobody used since the last call.

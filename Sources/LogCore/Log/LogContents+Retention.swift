@@ -5,7 +5,7 @@ extension LogContents {
     /// the start, and with `cleanup.policy=delete` those too old or too many. Nothing at or above
     /// `highWatermark` goes. Returns how many segments can be deleted now.
     mutating func retire(
-        now: Timestamp, highWatermark: Offset, _ configuration: LogConfiguration
+        now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         var doomed = 0
         var excess = Int64.max
@@ -16,10 +16,11 @@ extension LogContents {
             let isLast = doomed == activeIndex
             // An empty active segment is where the log goes on.
             if isLast, size == 0 { break }
-            var isDoomed = !isLast && end(ofSegment: doomed) <= startOffset
+            // A follower's active segment never expires, so it goes once the start has passed it.
+            var isDoomed = (!isLast || !byAge) && end(ofSegment: doomed) <= startOffset
             if configuration.cleanup.contains(.delete) {
                 isDoomed = isDoomed || (bySize && excess >= size)
-                if !isDoomed { isDoomed = try isExpired(doomed, now: now, configuration) }
+                if !isDoomed, byAge { isDoomed = try isExpired(doomed, now: now, configuration) }
             }
             if !isDoomed { break }
             excess -= size

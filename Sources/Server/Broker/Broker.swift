@@ -161,6 +161,7 @@ package final class Broker: Sendable {
             storage: storage, view: partitions.view, loop: network.loops[0],
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
             publication: publication,
+            clock: ClusterClock(configuration, view: partitions.view, network: peers, world: world),
             allOffline: { failed("no log directory can be used any more") })
         housekeeping.start(
             highWatermarkInterval: configuration.mayHaveCompany

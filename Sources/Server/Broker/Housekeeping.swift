@@ -12,6 +12,7 @@ final class Housekeeping: Sendable {
     private let loop: any EventLoop
     private let intervalMilliseconds: Int64
     private let publication: Publication
+    private let clock: ClusterClock
     private let allOffline: @Sendable () -> Void
     private let isStopped = Atomic<Bool>(false)
     private let isRetryDue = Atomic<Bool>(false)
@@ -21,13 +22,14 @@ final class Housekeeping: Sendable {
     /// - Parameter allOffline: called when no log directory can be used any more.
     init(
         storage: Storage, view: CurrentView, loop: any EventLoop, intervalMilliseconds: Int64,
-        publication: Publication, allOffline: @escaping @Sendable () -> Void
+        publication: Publication, clock: ClusterClock, allOffline: @escaping @Sendable () -> Void
     ) {
         self.storage = storage
         self.view = view
         self.loop = loop
         self.intervalMilliseconds = intervalMilliseconds
         self.publication = publication
+        self.clock = clock
         self.allOffline = allOffline
     }
 
@@ -63,7 +65,8 @@ final class Housekeeping: Sendable {
 
     private func keepHouse() {
         for partition in view.now.replicas.partitions.values.joined() { partition?.leadUnasked() }
-        storage.keepHouse()
+        storage.keepHouse(now: clock.now(), view.now)
+        clock.compare()
         publication.retry()
         if storage.directories.allSatisfy(\.isOffline) { allOffline() }
     }

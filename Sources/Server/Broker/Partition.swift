@@ -433,7 +433,7 @@ final class Partition: Sendable {
         news.tell()
     }
 
-    /// Lets every waiter look again: the broker stops.
+    /// Lets every waiter look again: the broker stops, or the log start offset has moved.
     func wakeAll() {
         for waiter in state.withLock({ $0.waiting.all + $0.followers.all }) { waiter.wake() }
     }

@@ -72,10 +72,20 @@ final class Storage: Sendable {
 
     /// Retention, rolling by time, flushing by time, removal of what is marked for it, checkpoints.
     /// Blocks; for a background thread.
-    func keepHouse() {
-        let now = world.clock.wall()
+    ///
+    /// Only a partition's leader deletes records for their age; followers go by its log start offset.
+    ///
+    /// - Parameter now: nil while the clock has not been compared with those of other brokers.
+    func keepHouse(now: Timestamp?, _ view: ClusterView) {
+        func led(_ id: TopicPartition) -> Partition? {
+            try? view.partition(id.topic, id.partition.rawValue)
+        }
         for directory in directories where !directory.isOffline {
-            directory.housekeeping(now: now)
+            let trimmed = directory.housekeeping(now: now ?? world.clock.wall()) {
+                now != nil && led($0) != nil
+            }
+            // The followers of an idle partition would not ask for its new start.
+            for id in trimmed { led(id)?.wakeAll() }
             do throws(LogError) {
                 try directory.writeCheckpoints()
             } catch {

@@ -12,6 +12,8 @@ struct ApiVersionsHandler: RequestHandler {
     let image: @Sendable () -> MetadataImage
     /// That of the metadata log, which is no feature in the image. A controller does not name it.
     var kraftVersion: @Sendable () -> Int16 = { 0 }
+    /// Told to clients that ask for it, an extension of Apus. nil on a controller's listener.
+    var clock: (any Clock)?
     /// The router's routes and this one.
     let announced: [ApiVersionsResponse.ApiVersion]
 
@@ -27,6 +29,7 @@ struct ApiVersionsHandler: RequestHandler {
             return call.answer(response)
         }
         response.apiKeys = announced
+        if request.includeWallClock, let clock { response.wallClockMs = clock.wall().rawValue }
         let image = image()
         response.finalizedFeaturesEpoch = image.provenance.offset.rawValue
         let others = image.features.keys.map { ($0, image.features[$0] ?? 0) }

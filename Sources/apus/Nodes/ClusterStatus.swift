@@ -112,6 +112,7 @@ private struct ClusterHealth {
                 "\(directory.path) of broker \(directory.broker) is offline; that broker's log says why"
             )
         }
+        problems += try await session.admin.clocks().problems
         notePartitions("without a leader") { $0.leader == nil }
         notePartitions("under-replicated") {
             $0.leader != nil && $0.inSync.count < $0.replicas.count
