@@ -32,7 +32,8 @@ func executable(
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+        name: name, dependencies: dependencies + ["ApusTestSupport"], exclude: exclude,
+        swiftSettings: settings)
 }
 
 let package = Package(
@@ -118,6 +119,7 @@ let package = Package(
             ],
             path: "Benchmarks", exclude: ["RESULTS.md"]),
 
+        .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
         tests("RecordFormatTests", ["ApusRecordFormat", "ApusPrimitives"]),
         tests(
@@ -157,6 +159,7 @@ let package = Package(
             name: "ApusBrokerHarness",
             dependencies: [
                 "ApusServer", "ApusClient", "ApusWireProtocol", "ApusNetworking", "ApusPrimitives",
+                "ApusTestSupport",
             ],
             path: "Tests/BrokerHarness", swiftSettings: settings),
         tests(

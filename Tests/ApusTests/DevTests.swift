@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Foundation
 internal import Testing
 
@@ -107,7 +108,7 @@ struct DevTests {
         let address = try run.firstLine()
         #expect(await apus("topic", "list", "--names", at: address).code == .success)
         kill(run.process.processIdentifier, SIGKILL)
-        let end = ContinuousClock.now + .seconds(60)
+        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
         while await apus("topic", "list", "--names", at: address).code == .success {
             try #require(ContinuousClock.now < end)
         }

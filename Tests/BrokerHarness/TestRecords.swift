@@ -1,6 +1,7 @@
 package import ApusClient
 package import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusTestSupport
 internal import ApusWireProtocol
 
 package enum TestRecords {
@@ -24,7 +25,7 @@ package enum TestRecords {
         topic.partitionData = [part]
         var request = ProduceRequest()
         request.acks = -1
-        request.timeoutMs = 10_000
+        request.timeoutMs = HangDeadline.requestMilliseconds
         request.topicData = [topic]
         let response = try await cluster.callLeader(of: partition, request, atMost: 12)
         let code = response.responses.first?.partitionResponses.first?.errorCode ?? -1

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import LogCore
 import Synchronization
@@ -20,7 +21,7 @@ private final class Bystander: Sendable {
                     try? use()
                     done.signal()
                 }
-                if done.wait(timeout: .now() + .seconds(3)) == .timedOut {
+                if done.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .timedOut {
                     blocked.withLock { $0.append(path) }
                 }
                 uses.add(1, ordering: .relaxed)
@@ -151,7 +152,7 @@ private final class Bystander: Sendable {
             }
         }
         try log.truncate(to: Offset(5))
-        #expect(done.wait(timeout: .now() + .seconds(20)) == .success)
+        #expect(done.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success)
         #expect(try log.values() == ["0", "1", "2", "3", "4", "late"])
         try directory.close()
     }

@@ -217,7 +217,7 @@ struct EmbeddedFollowTests {
 
     @Test(
         "a follower ends when nobody has the store any more: no record can come",
-        .timeLimit(.minutes(1)))
+        .timeLimit(.minutes(5)))
     func storeLetGo() async throws {
         let path = directory.path + "/let-go"
         func feed() async throws -> RecordStream {

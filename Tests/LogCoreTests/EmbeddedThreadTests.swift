@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Synchronization
 import Testing
@@ -14,11 +15,11 @@ struct EmbeddedThreadTests {
     private func wait(
         until isTrue: () throws -> Bool, sourceLocation: SourceLocation = #_sourceLocation
     ) async rethrows {
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(HangDeadline.seconds)
         while try !isTrue() {
             // Asked again after each pause: among many tests one may take longer than the deadline.
             guard ContinuousClock.now < deadline else {
-                Issue.record("not within 20 s", sourceLocation: sourceLocation)
+                Issue.record("not within \(HangDeadline.seconds) s", sourceLocation: sourceLocation)
                 return
             }
             await Task.yield()
@@ -87,7 +88,7 @@ private final class Gate: Sendable {
     func open() { semaphore.signal() }
 }
 
-/// Somebody writes to a compacted topic without a pause, for 20 seconds at most.
+/// Somebody writes to a compacted topic without a pause, until the `HangDeadline` at most.
 private final class HotTable: Sendable {
     private let isStopped = Atomic<Bool>(false)
     private let hasEnded = Atomic<Bool>(false)
@@ -105,7 +106,7 @@ private final class HotTable: Sendable {
             NewRecord(RecordBytes([UInt8](repeating: 1, count: 100)), key: RecordBytes("\(number)"))
         }
         for _ in 0..<60 { try topic.append(records) }
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(HangDeadline.seconds)
         DispatchQueue(label: "hot table").async { [self] in
             while !isStopped.load(ordering: .acquiring), ContinuousClock.now < deadline {
                 _ = try? topic.append(records)

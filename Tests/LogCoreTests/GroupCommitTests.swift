@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import LogCore
 import Synchronization
@@ -315,13 +316,13 @@ private func logError(of body: () throws(LogError) -> Void) -> LogError? {
     }
 }
 
-/// Waits for other threads, for 20 s at most.
+/// Waits for other threads, until the `HangDeadline` at most.
 func wait(_ condition: () -> Bool) {
     let clock = PosixClock()
-    let deadline = clock.monotonic().adding(milliseconds: 20_000)
+    let deadline = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
     while !condition() {
         if clock.monotonic() > deadline {
-            Issue.record("nothing happened for 20 s")
+            Issue.record("nothing happened for \(HangDeadline.seconds) s")
             return
         }
         _ = PosixRandom().next()

@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Dispatch
 import Glibc
 import LogCore
@@ -347,8 +348,8 @@ final class SyncGate: Sendable {
     private let opened = WakeUp()
     /// Returns when a sync stands at the gate.
     func waitUntilReached() {
-        if reached.wait(timeout: .now() + .seconds(20)) == .timedOut {
-            Issue.record("no sync in 20 s")
+        if reached.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .timedOut {
+            Issue.record("no sync in \(HangDeadline.seconds) s")
         }
     }
     func open() { opened.wake() }

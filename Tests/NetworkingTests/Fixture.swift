@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Dispatch
 internal import Glibc
 internal import Synchronization
@@ -17,9 +18,11 @@ final class Tally: Sendable {
         semaphore.signal()
     }
 
-    /// Waits for `count` more; false when they do not come within 20 seconds.
+    /// Waits for `count` more; false when they do not come before the `HangDeadline`.
     func wait(for count: Int = 1) -> Bool {
-        (0..<count).allSatisfy { _ in semaphore.wait(timeout: .now() + 20) == .success }
+        (0..<count).allSatisfy { _ in
+            semaphore.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success
+        }
     }
 }
 
@@ -154,13 +157,13 @@ func pattern(_ count: Int, seed: Int = 0) -> [UInt8] {
 
 struct SocketFailed: Error { let call: String }
 
-/// A blocking client socket that gives up after 20 seconds.
+/// A blocking client socket that gives up at the `HangDeadline`.
 final class RawClient {
     private var descriptor: CInt
 
     init(port: UInt16) throws {
         descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
-        var limit = timeval(tv_sec: 20, tv_usec: 0)
+        var limit = timeval(tv_sec: HangDeadline.seconds, tv_usec: 0)
         unsafe setsockopt(
             descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         var on: CInt = 1

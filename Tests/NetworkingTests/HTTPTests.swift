@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusNetworking
@@ -10,7 +11,7 @@ import Testing
     /// Asks a server that sends `response`.
     private func get(
         _ response: String, scheme: String = "http", closes: Bool = true, byteLimit: Int = 5,
-        timeout: Int64 = 20_000
+        timeout: Int64 = HangDeadline.milliseconds
     ) throws -> String? {
         let server = try TLSContext(TLSPair.settings(isServer: true, "server.pem"))
         let fixture = try Fixture {

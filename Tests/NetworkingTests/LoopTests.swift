@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Dispatch
 internal import Synchronization
 internal import Testing
@@ -238,7 +239,7 @@ struct LoopTests {
         let done = Tally()
         fixture.group.connect(
             to: endpoint, on: fixture.group.loops[0], options: ConnectionOptions(),
-            timeoutMilliseconds: 10_000
+            timeoutMilliseconds: HangDeadline.milliseconds
         ) { connection in
             // After the handler is in place.
             connection.loop.execute { connection.send(framed(Bytes([1, 2, 3]))) }

@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import Synchronization
 import Testing
 
@@ -75,7 +76,7 @@ final class TLSPair: Sendable {
         let replies = Inbox<Result<[UInt8], Ended>>()
         group.connect(
             to: Endpoint(host: host, port: port), on: group.loops[0], options: options,
-            timeoutMilliseconds: 20_000,
+            timeoutMilliseconds: HangDeadline.milliseconds,
             makeHandler: { connection in
                 opened.add(.success(connection))
                 return ScriptedHandler({ frame, _ in replies.add(.success(frame.array)) }) {

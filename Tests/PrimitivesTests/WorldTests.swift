@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Synchronization
 import Testing
@@ -70,7 +71,8 @@ struct WorldTests {
         for lane in BackgroundLane.allCases where lane != .maintenance {
             let ran = DispatchSemaphore(value: 0)
             #expect(work.submit(to: lane) { ran.signal() })
-            #expect(ran.wait(timeout: .now() + 10) == .success, "\(lane)")
+            #expect(
+                ran.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success, "\(lane)")
         }
         for _ in 0..<blocked { release.signal() }
         for _ in 0..<blocked { done.wait() }
@@ -101,7 +103,7 @@ struct WorldTests {
         for _ in 0..<count { release.signal() }
         for _ in 0..<count { done.wait() }
         let clock = PosixClock()
-        let limit = clock.monotonic().adding(milliseconds: 20_000)
+        let limit = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
         for thread in threads.withLock({ $0 }) {
             #expect(thread != "unknown")
             var isThere = true

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -99,7 +100,7 @@ import Testing
             var topic = DeleteTopicsRequest.DeleteTopicState()
             (topic.name, topic.topicId) = ("orders", id)
             var request = DeleteTopicsRequest()
-            (request.topics, request.timeoutMs) = ([topic], 30_000)
+            (request.topics, request.timeoutMs) = ([topic], HangDeadline.requestMilliseconds)
             return try alice.call(request, version: 6).responses.first?.errorCode
         }
         #expect(try code(UUID128(high: 7, low: 7)) == ErrorCode.invalidRequest.rawValue)

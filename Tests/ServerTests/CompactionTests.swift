@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusServer
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -25,7 +26,7 @@ import Testing
             }
         }
         let clock = PosixClock()
-        let deadline = clock.monotonic().adding(milliseconds: 20_000)
+        let deadline = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
         while !enabled.log.all.contains(where: { $0.hasPrefix("info log t-0 cleaned from 0") }) {
             try #require(clock.monotonic() < deadline, "nothing was cleaned")
             clock.pause(milliseconds: 10)

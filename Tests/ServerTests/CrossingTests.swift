@@ -3,6 +3,7 @@ import ApusNetworking
 import ApusPrimitives
 import ApusRecordFormat
 import ApusReplication
+import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
 import LogCore
@@ -171,7 +172,7 @@ final class CrossingTests {
             ) { _, _ in }.start()
             let started = DispatchSemaphore(value: 0)
             steps.run { started.signal() }
-            #expect(started.wait(timeout: .now() + 20) == .success)
+            #expect(started.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success)
             return .zero
         }
         try eventually { loaded.withLock { $0 } != nil }

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Glibc
 import Synchronization
@@ -31,8 +32,8 @@ final class HeldDisk: FileSystem {
     func makeRoom() { isFull.store(false, ordering: .releasing) }
     /// Returns when a sync or a read waits.
     func waitUntilReached() {
-        if reached.wait(timeout: .now() + .seconds(20)) == .timedOut {
-            Issue.record("nothing waits for the disk after 20 s")
+        if reached.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .timedOut {
+            Issue.record("nothing waits for the disk after \(HangDeadline.seconds) s")
         }
     }
     /// Lets what waits and all that comes later through.

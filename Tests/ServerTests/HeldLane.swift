@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Testing
 
@@ -24,8 +25,8 @@ final class HeldLane: BackgroundWork {
 
     /// Returns when a job waits.
     func waitUntilReached() {
-        if reached.wait(timeout: .now() + .seconds(20)) == .timedOut {
-            Issue.record("no job waits in the lane after 20 s")
+        if reached.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .timedOut {
+            Issue.record("no job waits in the lane after \(HangDeadline.seconds) s")
         }
     }
 

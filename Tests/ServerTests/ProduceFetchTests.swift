@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -27,7 +28,7 @@ func produceRequest(
     entry.partitionData = [data]
     var request = ProduceRequest()
     request.acks = acks
-    request.timeoutMs = 10_000
+    request.timeoutMs = HangDeadline.requestMilliseconds
     request.topicData = [entry]
     return request
 }
@@ -63,7 +64,7 @@ extension TestClient {
             return config
         }
 
-        request.timeoutMs = 10_000
+        request.timeoutMs = HangDeadline.requestMilliseconds
         let response = try call(request)
         #expect(response.topics.map(\.errorCode) == [0], "\(response.topics)")
     }
@@ -123,6 +124,13 @@ struct ProduceFetchTests {
         #expect(try client.values("t", from: 0) == ["a", "b", "c"])
         #expect(try client.values("t", from: 2) == ["c"])
         #expect(try client.values("t", from: 3) == [])
+        let response = try client.call(fetchRequest("t", from: 0), version: 12)
+        guard case .bytes(let bytes)? = response.responses.first?.partitions.first?.records else {
+            throw FixtureError("the response has no records")
+        }
+        var (batches, codecs) = (RecordBatches(bytes), [Compression?]())
+        while let batch = try batches.next() { codecs.append(batch.header.attributes.compression) }
+        #expect(codecs == [compression, compression])
     }
 
     @Test(

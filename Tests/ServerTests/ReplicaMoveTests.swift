@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -89,7 +90,7 @@ import Testing
         var topic = DeleteRecordsRequest.DeleteRecordsTopic()
         (topic.name, topic.partitions) = ("t", [partition])
         var deletion = DeleteRecordsRequest()
-        (deletion.topics, deletion.timeoutMs) = ([topic], 10_000)
+        (deletion.topics, deletion.timeoutMs) = ([topic], HangDeadline.requestMilliseconds)
         #expect(try client.call(deletion).topics[0].partitions[0].lowWatermark == 3)
         let home = try #require(try homes(of: "t", client).first)
         let other = try #require(directories.first { $0 != home })

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Glibc
 
@@ -21,7 +22,7 @@ final class TestClient {
         }
         guard status == 0 else { throw FixtureError("connect to \(port): \(errno)") }
         // A broker that does not answer fails the test instead of stopping it.
-        var limit = timeval(tv_sec: 20, tv_usec: 0)
+        var limit = timeval(tv_sec: HangDeadline.seconds, tv_usec: 0)
         unsafe setsockopt(
             socket, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
     }
@@ -131,7 +132,9 @@ final class TestClient {
         while got < count {
             let part = unsafe recv(
                 socket, storage.unsafeMutable.baseAddress.map { unsafe $0 + got }, count - got, 0)
-            guard part > 0 else { throw FixtureError("connection closed, or silent for 20 s") }
+            guard part > 0 else {
+                throw FixtureError("connection closed, or silent for \(HangDeadline.seconds) s")
+            }
             got += part
         }
         return storage.bytes(0..<count)

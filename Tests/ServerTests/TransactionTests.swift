@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing
@@ -392,7 +393,7 @@ struct TransactionTests {
         }
         #expect(try answer() == .noError)
         var deletion = DeleteTopicsRequest()
-        (deletion.topicNames, deletion.timeoutMs) = (["t"], 30_000)
+        (deletion.topicNames, deletion.timeoutMs) = (["t"], HangDeadline.requestMilliseconds)
         #expect(try client.call(deletion, version: 5).responses.map(\.errorCode) == [0])
         try eventually { try answer() == .coordinatorNotAvailable }
         try client.createTopic("t")

@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusServer
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -121,15 +122,16 @@ extension BrokerFixture {
     func scrape() throws -> PrometheusText { try HTTPClient(self).scrape() }
 }
 
-/// Waits until `condition` holds; fails the test after 20 seconds.
+/// Waits until `condition` holds; fails the test at the `HangDeadline`.
 func eventually(at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool)
     throws
 {
     let clock = PosixClock()
-    let end = clock.monotonic().adding(milliseconds: 20_000)
+    let end = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
     while try !condition() {
         try #require(
-            clock.monotonic() < end, "it did not come about in 20 s", sourceLocation: location)
+            clock.monotonic() < end, "it did not come about in \(HangDeadline.seconds) s",
+            sourceLocation: location)
     }
 }
 

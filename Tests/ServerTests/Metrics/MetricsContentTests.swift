@@ -1,6 +1,7 @@
 import ApusPrimitives
 import ApusRecordFormat
 import ApusServer
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -167,7 +168,7 @@ struct MetricsContentTests {
         #expect(try client.produce("t", batch(["a", "b"])).errorCode == 0)
         var request = DeleteTopicsRequest()
         request.topicNames = ["t"]
-        request.timeoutMs = 10_000
+        request.timeoutMs = HangDeadline.requestMilliseconds
         #expect(try client.call(request, version: 5).responses[0].errorCode == 0)
         let scrape = try fixture.scrape()
         #expect(scrape[Self.brokerTopics + "messagesin_total"] == 2)
@@ -189,7 +190,7 @@ struct MetricsContentTests {
         topic.partitions = [partition]
         var delete = DeleteRecordsRequest()
         delete.topics = [topic]
-        delete.timeoutMs = 10_000
+        delete.timeoutMs = HangDeadline.requestMilliseconds
         #expect(try client.call(delete, version: 2).topics[0].partitions[0].errorCode == 0)
         for round in 0..<2 {
             if round == 1 { try fixture.restart() }
