@@ -146,7 +146,7 @@ extension QuorumMachine {
             (request.lastEpoch, request.logEnd) >= (log.lastEpoch, log.end)
         let isGranted =
             request.isPreVote
-            ? isUpToDate && !hasHealthyLeader
+            ? isUpToDate && !hasLeader(at: now)
             : mayVote(for: request.candidate, isUpToDate: isUpToDate)
         if isGranted, !request.isPreVote {
             let next = QuorumRole.Unattached(
@@ -163,15 +163,6 @@ extension QuorumMachine {
     /// was cut off and does not know pre-votes may have stood once a second for days.
     func isReachable(_ asked: LeaderEpoch, by isVoter: Bool) -> Bool {
         asked.rawValue - epoch.rawValue <= (isVoter ? 1_000_000 : 10_000)
-    }
-
-    /// Nobody else should be elected, as far as this node can tell.
-    private var hasHealthyLeader: Bool {
-        switch role {
-        case .leader: true
-        case .follower(let current): current.hasFetched
-        default: false
-        }
     }
 
     private func mayVote(for candidate: QuorumReplica, isUpToDate: Bool) -> Bool {

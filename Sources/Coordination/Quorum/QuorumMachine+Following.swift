@@ -15,6 +15,7 @@ extension QuorumMachine {
                 askAnyController(at: now)
             } else if let update = updateOfVoter(current, at: now) {
                 current.updateTime = now.adding(milliseconds: 3 * settings.fetchTimeout)
+                current.hasSentUpdate = true
                 role = .follower(current)
                 send(.updateVoter(update), to: current.leader, at: now)
             } else if let request = requestForVote(current, at: now) {
@@ -53,9 +54,12 @@ extension QuorumMachine {
     private func updateOfVoter(
         _ current: QuorumRole.Follower, at now: MonotonicTime
     ) -> QuorumRequest.UpdateVoter? {
-        guard now >= current.updateTime, settings.kraftVersions.contains(1),
-            let entry = voters.voter(for: settings.replica), entry != settings.voter
+        guard settings.kraftVersions.contains(1), let entry = voters.voter(for: settings.replica),
+            entry != settings.voter
         else { return nil }
+        // Elections depend on the address, so a new one is sent at once and again after each Fetch.
+        let hasMoved = log.voters.kraftVersion >= 1 && entry.endpoints != settings.endpoints
+        guard hasMoved ? !current.hasSentUpdate : now >= current.updateTime else { return nil }
         return QuorumRequest.UpdateVoter(voter: settings.voter, epoch: epoch)
     }
 }
@@ -144,9 +148,12 @@ extension QuorumMachine {
             // A leader of an old release does not know the request, and leads nevertheless.
             (.updateVoter, .follower(var current)) where reason != .unsupported:
             current.asksOthers = sent.peer != PeerLinks.anyController
-            role = .follower(current)
             // Its process is gone, so there is no sense in waiting for the timeout.
-            if reason == .refused, sent.peer == current.leader.id, canStand { stand(at: now) }
+            let isGone = reason == .refused && sent.peer == current.leader.id
+            // An observer may be a voter without knowing it yet, and must grant pre-votes then.
+            if isGone { current.hasFetched = false }
+            role = .follower(current)
+            if isGone, canStand { stand(at: now) }
         case (.kraftVersions, .leader): finishCheck(of: sent.peer, nil, at: now)
         default: break
         }
@@ -161,6 +168,7 @@ extension QuorumMachine {
         current.download = download
         current.deadline = now.adding(milliseconds: settings.fetchTimeout)
         current.hasFetched = true
+        current.hasSentUpdate = false
         lastHeard = (current.leader.id, now)
         current.asksOthers = false
         role = .follower(current)
@@ -200,6 +208,7 @@ extension QuorumMachine {
             guard snapshot.endOffset >= highWatermark ?? log.committedFloor,
                 snapshot.endOffset > .zero, case .follower(var current) = role
             else {
+                if hasMissedRecovery { return reportRecordsLostInRecovery(leader: peer, at: now) }
                 rest(peer, at: now)
                 return emit(
                     .reportViolation(
@@ -247,6 +256,7 @@ extension QuorumMachine {
         // The end of another epoch says nothing of this log, and may lie within one of its batches.
         let end = own.epoch == leaders.epoch ? min(own.offset, leaders.offset) : own.offset
         guard end >= highWatermark ?? .zero, end >= log.committedFloor, end < log.end else {
+            if hasMissedRecovery { return reportRecordsLostInRecovery(leader: peer, at: now) }
             rest(peer, at: now)
             return emit(
                 .reportViolation(

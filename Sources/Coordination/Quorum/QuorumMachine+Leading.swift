@@ -108,6 +108,7 @@ extension QuorumMachine {
 
 extension QuorumMachine {
     mutating func lead(at now: MonotonicTime) {
+        appendConfirmedRemoval(at: now)
         for voter in votersToInform(at: now) {
             let request = QuorumRequest.BeginEpoch(
                 leader: settings.peer, epoch: epoch, voter: voter.replica)
@@ -170,6 +171,9 @@ extension QuorumMachine {
         let members = voters
         let deadline = now.adding(milliseconds: settings.quorumTimeout)
         updateLeader { leader in
+            if case .confirming(let removal, let heard)? = leader.change?.stage {
+                leader.change?.stage = .confirming(removal: removal, heard: heard.union([voter]))
+            }
             leader.heard.insert(voter)
             if members.voters.count(where: { leader.heard.contains($0.id) }) >= needed {
                 leader.heard = []

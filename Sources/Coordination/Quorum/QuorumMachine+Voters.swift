@@ -1,5 +1,5 @@
 package import ApusPrimitives
-import ApusRecordFormat
+package import ApusRecordFormat
 import ApusWireProtocol
 
 /// Changes of the voters (KIP-853), one at a time: any majority of the old set then shares a voter
@@ -52,6 +52,8 @@ extension QuorumMachine {
         guard case .leader(let leader) = role, let change = leader.change, now >= change.deadline
         else { return }
         updateLeader { $0.change = nil }
+        // Nothing was appended, and a client should not retry until the silent voters are back.
+        if case .confirming = change.stage { return answer(change.ticket, .invalidRequest) }
         answer(change.ticket, .requestTimedOut)
     }
 }
@@ -106,6 +108,9 @@ extension QuorumMachine {
 
 extension QuorumMachine {
     /// A leader may remove itself. It goes on until that is committed, without counting itself.
+    ///
+    /// The new set rules as soon as it is appended. If most of it were down, the quorum would stop, so
+    /// the remaining voters must first show that they are alive.
     mutating func removeVoter(
         _ ticket: QuorumTicket, _ voter: QuorumReplica, at now: MonotonicTime
     ) {
@@ -113,9 +118,38 @@ extension QuorumMachine {
         guard voters.contains(voter), voters.count > 1 else {
             return answer(ticket, .voterNotFound)
         }
+        beginChange(ticket, .confirming(removal: voter.id, heard: [settings.replica.id]), at: now)
+        // Whoever gets a response fetches again at once.
+        updateLeader { leader in
+            for index in leader.heldFetches.indices { leader.heldFetches[index].deadline = now }
+        }
+    }
+
+    mutating func appendConfirmedRemoval(at now: MonotonicTime) {
+        guard case .leader(let leader) = role, let change = leader.change,
+            case .confirming(let removal, let heard) = change.stage
+        else { return }
+        let rest = voters.without(removal)
+        guard rest.voters.count(where: { heard.contains($0.id) }) >= rest.majority else { return }
         let offset = log.end
-        append(voters.without(voter.id), at: now)
-        beginChange(ticket, .committing(offset), at: now)
+        append(rest, at: now)
+        beginChange(change.ticket, .committing(offset), at: now)
+    }
+
+    /// A voter's new addresses, until they are committed. Only the leader knows them.
+    package func unrecordedEndpoints(
+        of voter: QuorumVoter, at now: MonotonicTime
+    ) -> [QuorumVoter.Endpoint]? {
+        guard case .leader(let leader) = role, log.voters.kraftVersion >= 1 else { return nil }
+        var actual = voter.endpoints
+        // The voter repeats its request for as long as the log is wrong.
+        if let reported = leader.addresses[voter.id],
+            now < reported.time.adding(milliseconds: settings.fetchTimeout)
+        {
+            actual = reported.endpoints
+        }
+        let committed = log.voters.state(below: highWatermark ?? log.committedFloor).voters
+        return committed[voter.id]?.endpoints == actual ? nil : actual
     }
 
     mutating func updateVoter(
@@ -124,6 +158,9 @@ extension QuorumMachine {
         if let error = refusal(of: request.epoch) { return answer(ticket, error) }
         let voter = request.voter
         if log.voters.kraftVersion == 0 { return noteVersions(of: voter, ticket) }
+        if voters.contains(voter.replica) {
+            updateLeader { $0.addresses[voter.id] = (voter.endpoints, now) }
+        }
         if let error = refusalOfChange(to: voter.replica) { return answer(ticket, error) }
         guard canReach(voter.endpoints), voter.kraftVersions.contains(log.voters.kraftVersion)
         else {

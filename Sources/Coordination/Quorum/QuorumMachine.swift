@@ -208,6 +208,7 @@ extension QuorumMachine {
         log.voters.mayStillCount(
             settings.replica, committed: highWatermark ?? log.committedFloor)
             && !isInstalling && stopDeadline == nil && epoch.rawValue < Int32.max
+            && !hasMissedRecovery
     }
 
     /// The epoch of the next election. A peer may have named the last one there is; then this node

@@ -19,6 +19,8 @@ extension QuorumRole {
         var change: VoterChange?
         /// What voters have said of themselves, while the log does not name them.
         var reported: [BrokerID: QuorumVoter] = [:]
+        /// The addresses in each voter's latest UpdateRaftVoter, and when it arrived.
+        var addresses: [BrokerID: (endpoints: [QuorumVoter.Endpoint], time: MonotonicTime)] = [:]
     }
 
     /// How far a replica has come, as its fetches tell.
@@ -38,7 +40,7 @@ extension QuorumRole {
         let replica: QuorumReplica?
         let offset: Offset
         let knownHighWatermark: Offset
-        let deadline: MonotonicTime
+        var deadline: MonotonicTime
     }
 
     /// A change of the voters that somebody waits for. There is one at a time.
@@ -50,6 +52,8 @@ extension QuorumRole {
         enum Stage: Sendable {
             /// The node that is to be added is asked for its versions.
             case checking(QuorumRequest.AddVoter)
+            /// A removal waits until a majority of the remaining voters has fetched.
+            case confirming(removal: BrokerID, heard: Set<BrokerID>)
             /// The record lies at the offset.
             case committing(Offset)
         }

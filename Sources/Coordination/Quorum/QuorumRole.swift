@@ -48,6 +48,8 @@ package enum QuorumRole: Sendable {
         var download: Download?
         /// When to tell the leader next that this voter's entry in the log is wrong.
         var updateTime: MonotonicTime
+        /// UpdateRaftVoter was sent, and no Fetch has succeeded since.
+        var hasSentUpdate = false
         /// When a controller without a vote asks for one next.
         var joinTime: MonotonicTime
     }

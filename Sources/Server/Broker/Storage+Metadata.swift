@@ -9,9 +9,10 @@ extension Storage {
     /// The metadata must not begin anew beside logs that are there: their topics would be unknown.
     /// Those of an embedded store are adopted.
     ///
+    /// - Parameter isCopy: this node is only a broker, and fetches what its log lacks from the quorum.
     /// - Throws: `StartError.metadata` where the logs say that the metadata is, or was, elsewhere, and
     ///   where records of it are missing.
-    func metadataDirectory(_ path: String) throws(StartError) -> LogDirectory {
+    func metadataDirectory(_ path: String, isCopy: Bool) throws(StartError) -> LogDirectory {
         let name = MetadataLog.partition
         guard let chosen = directories.first(where: { $0.path == path }) else {
             preconditionFailure(
@@ -25,7 +26,7 @@ extension Storage {
                     "one metadata log \(name) is expected, and there are two, in \(path) and in"
                         + " \(holder.path): move the one away that this cluster does not use")
             }
-            try check(log, at: "\(path)/\(name)")
+            try check(log, at: "\(path)/\(name)", isCopy: isCopy)
             return chosen
         }
         if let holder {
@@ -44,7 +45,7 @@ extension Storage {
 
     /// Refuses a metadata log without all of its records, unless a snapshot has those that are missing:
     /// topics would be gone, and their logs be nobody's.
-    private func check(_ log: Log, at path: String) throws(StartError) {
+    private func check(_ log: Log, at path: String, isCopy: Bool) throws(StartError) {
         let (start, end): (Offset, Offset)
         do throws(LogError) {
             (start, end) = (try log.logStartOffset, try log.logEndOffset)
@@ -62,7 +63,7 @@ extension Storage {
         if start > .zero {
             throw StartError(MetadataLogError.beginningLost(path: path, start: start))
         }
-        if end == .zero, !isFollower(path), let used = directoryInUse {
+        if end == .zero, !isCopy, !isFollower(path), let used = directoryInUse {
             throw .unusableMetadata("the metadata log \(path) is empty, while \(used)")
         }
     }

@@ -58,17 +58,6 @@ extension MetadataImage {
     }
 }
 
-extension PartitionIndex {
-    /// As every Kafka broker reckons it: Java's hash of the id, without its sign.
-    ///
-    /// - Parameter count: partitions of the coordinators' topic; at least 1.
-    init(coordinating id: String, of count: Int) {
-        var hash: Int32 = 0
-        for unit in id.utf16 { hash = hash &* 31 &+ Int32(unit) }
-        self.init(hash == .min ? 0 : abs(hash) % Int32(count))
-    }
-}
-
 /// The topics that brokers keep for themselves: clients read them, and write none.
 enum InternalTopics {
     static func contains(_ name: String) -> Bool {

@@ -84,6 +84,8 @@ extension QuorumDriver {
                     (endpoint.name, endpoint.host, endpoint.port)
                 return listener
             }
+            let moved = machine.unrecordedEndpoints(of: voter, at: loop.now)?.first
+            node.unrecordedAddress = moved.map { "\(Endpoint(host: $0.host, port: $0.port))" }
             return node
         }
         return response

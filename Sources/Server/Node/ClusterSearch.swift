@@ -31,6 +31,9 @@ struct ClusterSearch {
             directory.logs.contains { $0.topicPartition != MetadataLog.partition }
         }
         switch traces.finding {
+        case .member where !isController, .forgotten where !isController:
+            try replaceMissingCopy(directories)
+            return nil
         case .member: return nil
         case .voteless:
             try renounceVotes(directories)
@@ -40,7 +43,6 @@ struct ClusterSearch {
                 path: "\(home)/\(MetaProperties.fileName)", reason: "it is missing",
                 node: configuration.nodeID)
         case .nothing: break
-        case .forgotten where !isController: return nil
         case .forgotten(let clusterID):
             // It could vote twice under the old id.
             world.log(
@@ -87,6 +89,19 @@ struct ClusterSearch {
                 + "\(meta.clusterID) until it is added again")
         meta.directoryID = .random(world.random)
         try meta.write(to: home, world.files)
+    }
+
+    /// Gives a broker that has lost its copy of the metadata log an empty one, to be fetched again.
+    private func replaceMissingCopy(_ directories: [LogDirectory]) throws {
+        guard directories.allSatisfy({ $0.log(MetadataLog.partition) == nil }) else { return }
+        // Without the cluster's id the start fails, and says what to restore.
+        let isMember = try directories.contains { directory in
+            let found = try MetaProperties.read(in: directory.path, files: world.files)
+            if case .valid = found { return true } else { return false }
+        }
+        guard isMember else { return }
+        world.log(.info, "\(home) has no metadata log: this broker fetches it from the controllers")
+        try makeLog(directories)
     }
 
     /// The log exists from here on, so that nobody takes it for one that is missing.

@@ -35,7 +35,8 @@ final class MetadataMember: Sendable {
         network: any Network, security: NodeSecurity, failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         let (world, own) = (storage.world, configuration.quorum)
-        let home = try storage.metadataDirectory(configuration.metadataLogDirectory)
+        let home = try storage.metadataDirectory(
+            configuration.metadataLogDirectory, isCopy: !configuration.roles.contains(.controller))
         let place = storage.directories.firstIndex { $0 === home }
         let directoryID = place.map { storage.directoryIDs[$0] } ?? .zero
         let companion: any Network
@@ -57,7 +58,11 @@ final class MetadataMember: Sendable {
         peers = QuorumPeers(
             network: security.controllers(over: companion), clusterID: clusterID,
             listener: own.listenerName,
-            bootstrap: own.otherControllers(than: configuration.nodeID), world: world)
+            bootstrap: own.otherControllers(than: configuration.nodeID),
+            addresses: VoterAddresses(
+                configured: own.namedControllers(than: configuration.nodeID).map {
+                    ($0.controller.id, $0.endpoint)
+                }), world: world)
         let features: InitialFeatures
         do throws(MetadataLogError) {
             let log = try MetadataLog.open(

@@ -54,6 +54,7 @@ package struct NodeFormat: Sendable {
             }
         }
         let home = configuration.metadataLogDirectory
+        if case .standalone = voters, !missing.contains(home) { try checkStandalone(world) }
         for directory in missing {
             try features?.write(to: directory, world)
             var id = UUID128.random(world.random)
@@ -65,6 +66,34 @@ package struct NodeFormat: Sendable {
             // Last: whoever has this file is ready.
             try meta.write(to: directory, files)
         }
+    }
+
+    /// `--standalone` cannot change the voters of a formatted directory, and must not seem to.
+    ///
+    /// Scripts repeat it before every start, so it only warns if this node began the quorum alone.
+    private func checkStandalone(_ world: World) throws {
+        let home = configuration.metadataLogDirectory
+        let advice = "to make this controller the only voter of its cluster, use --recover-quorum"
+        let snapshots = SnapshotFiles(
+            directory: "\(home)/\(MetadataLog.partition)", files: world.files)
+        var founders: [BrokerID] = []
+        for case .voters(let voters) in try snapshots.loadFounding(clusterID: clusterID)?.controls
+            ?? []
+        {
+            founders = voters.map(\.id)
+        }
+        if founders != [configuration.nodeID] {
+            let isAlone = try? MetadataLog.whileStopped(configuration, world) { log, found in
+                let voters = found.log.voters.current
+                return voters.isOnly(log.replica)
+                    || voters.count == 0 && configuration.quorum.isAlone
+            }
+            guard isAlone == true else {
+                throw StartError.metadata(
+                    "\(home) is formatted already, and not with --standalone; \(advice)")
+            }
+        }
+        world.log(.warn, "\(home) is formatted already, so --standalone changes nothing; \(advice)")
     }
 
     /// Writes what a controller's log begins with. Returns the directory's id.

@@ -19,6 +19,7 @@ final class QuorumPeers: @unchecked Sendable {
     private let listener: String
     /// Other controllers, for who does not know the leader.
     private let bootstrap: [Endpoint]
+    private var addresses: VoterAddresses
     private let world: World
     private let peerLog: RateLimitedLog
     private var links: [Place: PeerLink] = [:]
@@ -37,8 +38,9 @@ final class QuorumPeers: @unchecked Sendable {
 
     init(
         network: PeerNetwork, clusterID: String, listener: String, bootstrap: [Endpoint],
-        world: World
+        addresses: VoterAddresses, world: World
     ) {
+        self.addresses = addresses
         self.network = network
         self.clusterID = clusterID
         self.listener = listener
@@ -52,26 +54,33 @@ final class QuorumPeers: @unchecked Sendable {
     func link(to peer: QuorumPeer) -> PeerLink? { link(to: peer, for: .controller) }
 
     private func link(to peer: QuorumPeer, for use: Place.Use) -> PeerLink? {
+        recordedAddress(of: peer).map {
+            link(to: Place(endpoint: addresses.address(of: peer.id, recorded: $0), use: use))
+        }
+    }
+
+    private func recordedAddress(of peer: QuorumPeer) -> Endpoint? {
         let known = peer.endpoints.first { $0.name == listener } ?? peer.endpoints.first
-        return known.map {
-            link(to: Place(endpoint: Endpoint(host: $0.host, port: $0.port), use: use))
+        return known.map { Endpoint(host: $0.host, port: $0.port) }
+    }
+
+    private func endpoints(of voter: QuorumVoter) -> [Endpoint] {
+        voter.endpoints.map {
+            addresses.address(of: voter.id, recorded: Endpoint(host: $0.host, port: $0.port))
         }
     }
 
     /// Nobody listened at the controller's address when it was last tried.
     func isGone(_ peer: QuorumVoter) -> Bool {
-        peer.endpoints.contains {
-            let endpoint = Endpoint(host: $0.host, port: $0.port)
-            return links[Place(endpoint: endpoint, use: .quorum)]?.isRefused ?? false
+        endpoints(of: peer).contains { endpoint in
+            links[Place(endpoint: endpoint, use: .quorum)]?.isRefused ?? false
         }
     }
 
     /// Finds out who is gone.
     func probe(_ voters: [QuorumVoter]) {
-        for endpoint in voters.flatMap(\.endpoints) {
-            let place = Place(
-                endpoint: Endpoint(host: endpoint.host, port: endpoint.port), use: .quorum)
-            link(to: place).probe()
+        for endpoint in voters.flatMap(endpoints(of:)) {
+            link(to: Place(endpoint: endpoint, use: .quorum)).probe()
         }
     }
 
@@ -99,8 +108,7 @@ final class QuorumPeers: @unchecked Sendable {
     /// One of the controllers that the settings name, or of the voters that the log does.
     private func anyController(_ voters: [QuorumVoter]) -> PeerLink? {
         var known = bootstrap
-        for address in voters.compactMap(\.endpoints.first) {
-            let endpoint = Endpoint(host: address.host, port: address.port)
+        for endpoint in voters.compactMap({ endpoints(of: $0).first }) {
             if !known.contains(endpoint) { known.append(endpoint) }
         }
         if known.isEmpty { return nil }
@@ -117,12 +125,52 @@ final class QuorumPeers: @unchecked Sendable {
         among voters: [QuorumVoter], within milliseconds: Int64,
         _ answer: @escaping (Outcome) -> Void
     ) {
-        let link: PeerLink?
-        switch destination {
-        case .peer(let peer): link = self.link(to: peer, for: .quorum)
-        case .anyController: link = anyController(voters)
+        guard case .peer(let peer) = destination else {
+            guard let link = anyController(voters) else { return answer(.failure(.disconnected)) }
+            return send(request, over: link, within: milliseconds, answer)
         }
-        guard let link else { return answer(.failure(.disconnected)) }
+        guard let recorded = recordedAddress(of: peer), let link = link(to: peer, for: .quorum)
+        else { return answer(.failure(.disconnected)) }
+        send(request, over: link, isGuess: link.endpoint != recorded, within: milliseconds) {
+            [self] outcome in
+            if outcome.missedVoter {
+                addresses.noteFailure(of: peer.id, at: link.endpoint)
+                if request.namesVoter {
+                    search(
+                        for: peer.id, recorded: recorded, notAt: link.endpoint, with: request,
+                        within: milliseconds)
+                }
+            }
+            answer(outcome)
+        }
+    }
+
+    /// Repeats a request at the configured addresses, only to learn where the voter is. The machine
+    /// asks again by itself.
+    private func search(
+        for voter: BrokerID, recorded: Endpoint, notAt failed: Endpoint,
+        with request: QuorumRequest, within milliseconds: Int64
+    ) {
+        for endpoint in addresses.beginSearch(for: voter, notAt: failed) {
+            let link = link(to: Place(endpoint: endpoint, use: .quorum))
+            send(request, over: link, isGuess: true, within: milliseconds) { [self] outcome in
+                let isFound = (try? outcome.get())?.error == .noError
+                if isFound, addresses.address(of: voter, recorded: recorded) != endpoint {
+                    world.log(
+                        .info,
+                        "controller \(voter) is at \(endpoint); the metadata log has \(recorded)")
+                }
+                addresses.endSearch(for: voter, recorded: recorded, at: endpoint, isFound: isFound)
+            }
+        }
+    }
+
+    /// - Parameter isGuess: another node may be at this address, so only versions that name the voter
+    ///   are used.
+    private func send(
+        _ request: QuorumRequest, over link: PeerLink, isGuess: Bool = false,
+        within milliseconds: Int64, _ answer: @escaping (Outcome) -> Void
+    ) {
         let listener = listener
         func ask<Request: RequestMessage>(
             _ request: Request, in versions: ClosedRange<Int16>? = nil,
@@ -149,12 +197,15 @@ final class QuorumPeers: @unchecked Sendable {
         case .vote(let request):
             ask(
                 VoteRequest(request, clusterID: clusterID),
-                in: request.isPreVote ? VoteRequest.versionsWithPreVote : nil
+                in: request.isPreVote
+                    ? VoteRequest.versionsWithPreVote
+                    : isGuess ? VoteRequest.versionsWithVoter : nil
             ) { try $0.voteAnswer(listener: listener) }
         case .beginEpoch(let request):
-            ask(BeginQuorumEpochRequest(request, clusterID: clusterID)) {
-                try $0.quorumAnswer(listener: listener)
-            }
+            ask(
+                BeginQuorumEpochRequest(request, clusterID: clusterID),
+                in: isGuess ? BeginQuorumEpochRequest.versionsWithVoter : nil
+            ) { try $0.quorumAnswer(listener: listener) }
         case .endEpoch(let request):
             ask(EndQuorumEpochRequest(request, clusterID: clusterID)) {
                 try $0.quorumAnswer(listener: listener)
@@ -186,4 +237,31 @@ final class QuorumPeers: @unchecked Sendable {
 extension VoteRequest {
     /// Those that can ask without changing a vote (KIP-996).
     fileprivate static let versionsWithPreVote: ClosedRange<Int16> = 2...versions.upperBound
+    fileprivate static let versionsWithVoter: ClosedRange<Int16> = 1...versions.upperBound
+}
+
+extension BeginQuorumEpochRequest {
+    fileprivate static let versionsWithVoter: ClosedRange<Int16> = 1...versions.upperBound
+}
+
+extension QuorumRequest {
+    /// Whether it names a voter with its directory id, so that only that voter responds without an error.
+    fileprivate var namesVoter: Bool {
+        switch self {
+        case .vote(let request): request.voter?.directoryID ?? .zero != .zero
+        case .beginEpoch(let request): request.voter?.directoryID ?? .zero != .zero
+        default: false
+        }
+    }
+}
+
+extension QuorumPeers.Outcome {
+    /// Nobody responded at the address, or another node did.
+    fileprivate var missedVoter: Bool {
+        switch self {
+        case .failure(let reason): reason != .unsupported
+        case .success(let answer):
+            [.invalidVoterKey, .inconsistentClusterId].contains(answer.error)
+        }
+    }
 }

@@ -22,6 +22,7 @@ package enum NodeProcess {
         case .run(let configuration, let warnings):
             return serve(daemon, configuration, warnings, since: started)
         case .format(let format): return run(format, daemon)
+        case .recover(let recovery): return run(recovery, daemon)
         case .print(let text):
             PosixProcess.write(text + "\n", to: .output)
             return 0
@@ -118,6 +119,19 @@ package enum NodeProcess {
         return try Broker.start(
             configuration, world: world, network: network, connectionLimits: limits, memory: memory,
             failed: failed)
+    }
+
+    private static func run(
+        _ recovery: QuorumRecovery, _ daemon: DaemonCommandLine.Daemon
+    ) -> Int32 {
+        do {
+            let world = World.posix(log: StandardErrorLog(minimum: .warn))
+            PosixProcess.write(try recovery.run(world), to: .output)
+            return 0
+        } catch {
+            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            return 1
+        }
     }
 
     private static func run(_ format: NodeFormat, _ daemon: DaemonCommandLine.Daemon) -> Int32 {

@@ -190,6 +190,9 @@ package struct DescribeQuorumResponse: ResponseMessage {
     package struct Node: WireMessage {
         package var nodeId: Int32 = 0
         package var listeners: [Listener] = []
+        /// Not in Kafka: where the voter is now, until that address is committed to the metadata
+        /// log.
+        package var unrecordedAddress: String?
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -197,13 +200,26 @@ package struct DescribeQuorumResponse: ResponseMessage {
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             nodeId = try reader.readInt32()
             listeners = try reader.readArray(of: Listener.self, compact: true, version: version)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: unrecordedAddress = try reader.readString(
+                    nullable: true, compact: true)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(nodeId)
             writer.write(array: listeners, compact: true, version: version)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if unrecordedAddress != nil {
+                var field = ByteWriter(capacity: 64)
+                field.write(string: unrecordedAddress, nullable: true, compact: true)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 

@@ -16,6 +16,7 @@ import ApusWireProtocol
 /// | `propose N` | the controller decides N times |
 /// | `kill ID`, `power-off ID`, `lose-disk ID`, `start ID` | one process or machine |
 /// | `cut A B`, `heal` | no message goes from A to B; everything works again |
+/// | `cut-at-append A B` | as `cut` in both directions, when a leader next appends |
 /// | `add ID`, `remove ID` | asks the leader to change the voters |
 /// | `snapshot ID` | takes a snapshot and drops the log before it |
 /// | `show` | prints every node |
@@ -66,6 +67,16 @@ final class QuorumScenario {
         case "lose-disk": cluster.loseDisk(of: id)
         case "start": cluster.start(id)
         case "cut": cluster.network.cuts.insert(.init(from: id, to: BrokerID(Int32(numbers[1]))))
+        case "cut-at-append":
+            let other = BrokerID(Int32(numbers[1]))
+            var isDue = true
+            cluster.tampering.effect = { [unowned cluster] effect, _ in
+                if isDue, case .append = effect {
+                    isDue = false
+                    cluster.network.cuts = [.init(from: id, to: other), .init(from: other, to: id)]
+                }
+                return [.perform(effect)]
+            }
         case "heal": cluster.network.heal()
         case "add":
             guard let replica = cluster.nodes[id]?.replica else { return }

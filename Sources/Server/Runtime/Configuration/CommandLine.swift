@@ -6,6 +6,8 @@ package enum CommandLineResult: Sendable {
     case run(BrokerConfiguration, warnings: [String])
     /// Make the log directories ready for a cluster, and exit.
     case format(NodeFormat)
+    /// Make this controller the only voter, or show what that would lose, and exit.
+    case recover(QuorumRecovery)
     /// Write the text to standard output and exit with 0.
     case print(String)
     /// Write the lines to standard error and exit with 1.
@@ -52,6 +54,7 @@ package struct DaemonCommandLine: Sendable {
         var problems: [String] = []
         var formatting = FormatOptions()
         var features = FeatureOptions()
+        var recovering = RecoveryOptions()
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             switch argument {
@@ -67,6 +70,7 @@ package struct DaemonCommandLine: Sendable {
                 take(override: text, into: &overrides, &problems)
             case _ where formatting.take(argument, &rest, &problems): break
             case _ where features.take(argument, &rest, &problems): break
+            case _ where recovering.take(argument): break
             case _ where argument.hasPrefix("--override="):
                 take(override: String(argument.dropFirst(11)), into: &overrides, &problems)
             case _ where argument.hasPrefix("-") && argument.count > 1:
@@ -81,6 +85,11 @@ package struct DaemonCommandLine: Sendable {
         }
         let result = load(path: path, overrides: overrides, problems: problems)
         guard case .run(let configuration, _) = result else { return result }
+        switch recovering.recovery(configuration, isFormatting: formatting.clusterID != nil) {
+        case .value(let recovery): return .recover(recovery)
+        case .problem(let problem): return .fail(["\(daemon): \(problem)"])
+        case nil: break
+        }
         switch formatting.format(configuration, features.levels) {
         case .value(let format): return .format(format)
         case .problem(let problem): return .fail(["\(daemon): \(problem)"])
@@ -175,7 +184,7 @@ package struct DaemonCommandLine: Sendable {
         ConfigurationRules.didYouMean(
             argument,
             among: ["--override", "--help", "--version"] + FormatOptions.names
-                + FeatureOptions.names)
+                + FeatureOptions.names + RecoveryOptions.names)
     }
 
     private var help: String {
@@ -188,6 +197,7 @@ package struct DaemonCommandLine: Sendable {
           --override key=value   a setting that counts over the file's; may be given again
         \(FormatOptions.help)
         \(FeatureOptions.help)
+        \(RecoveryOptions.help)
           --help                 this text
           --version              the version
         """
