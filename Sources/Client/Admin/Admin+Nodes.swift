@@ -18,6 +18,8 @@ package struct QuorumDescription: Sendable {
         package let id: BrokerID
         /// Where other controllers reach it; nil where the cluster does not tell, as of observers.
         package let address: String?
+        /// Where a voter has moved to, until the metadata log has that address. Kafka does not tell.
+        package let unrecordedAddress: String?
         /// Of the log directory with its metadata; zero where the cluster does not tell.
         package let directoryID: UUID128
         /// It has everything below; nil where the leader has not heard of it.
@@ -164,6 +166,8 @@ extension QuorumDescription {
             let end = state.logEndOffset < 0 ? nil : Offset(state.logEndOffset)
             return Replica(
                 id: BrokerID(state.replicaId), address: addresses[state.replicaId],
+                unrecordedAddress: response.nodes.first { $0.nodeId == state.replicaId }?
+                    .unrecordedAddress,
                 directoryID: state.replicaDirectoryId, end: end,
                 lag: leader.flatMap { leader in
                     end.map { max(leader.logEndOffset - $0.rawValue, 0) }

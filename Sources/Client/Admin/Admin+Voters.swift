@@ -94,6 +94,12 @@ extension Admin {
                     throw error
                 }
             }
+        } catch let error as ClientError
+            where error.isRefusal(.invalidRequest) && voter.directoryID != .zero
+        {
+            throw ClientError.invalid(
+                "node \(id) keeps its vote: too few of the other voters respond, and the quorum would "
+                    + "stop; apus quorum status shows when each last fetched")
         } catch let error as ClientError where error.isRefusal(.voterNotFound) {
             // As above; but the last voter stays, which is told in the same way.
             if try await quorum().voters.contains(where: { $0.id == id }) { throw error }

@@ -100,7 +100,8 @@ struct BrokerUnregister: ClusterCommand {
     static let help = """
         usage: apus broker unregister ID
 
-        The cluster forgets a broker that has stopped for good.
+        The cluster forgets a broker that has stopped for good. Warns of partitions
+        whose records only that broker has, and asks first on a terminal.
 
           $ apus broker unregister 3
 
@@ -119,6 +120,7 @@ struct BrokerUnregister: ClusterCommand {
         if known?.isFenced == false {
             throw ClientError.invalid("broker \(broker) runs: stop it first")
         }
+        try await warnOfLostPartitions(session)
         try await session.admin.unregister(broker)
         if session.usesJSON {
             var object = JSONObject(session.output)
@@ -129,5 +131,35 @@ struct BrokerUnregister: ClusterCommand {
             session.output.write("the cluster has forgotten broker \(broker)\n")
         }
         return .success
+    }
+
+    /// Throws if there are any and the person at the terminal does not agree.
+    private func warnOfLostPartitions(_ session: ClusterSession) async throws {
+        var (only, offline) = ([TopicPartition](), [TopicPartition]())
+        for topic in try await session.cluster.describe(topics: nil, by: session.deadline).topics {
+            for partition in topic.partitions where partition.replicas.contains(broker) {
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                if partition.replicas.count == 1 {
+                    only.append(id)
+                } else if partition.leader == nil {
+                    offline.append(id)
+                }
+            }
+        }
+        if !only.isEmpty {
+            session.note(
+                "broker \(broker) has the only replica of \(only.count.counted("partition")): "
+                    + "\(only.firstFew); without its disk those records are lost")
+        }
+        if !offline.isEmpty {
+            session.note(
+                "broker \(broker) may have the only complete replica of "
+                    + "\(offline.count.counted("partition")) without a leader: \(offline.firstFew)")
+        }
+        guard !only.isEmpty || !offline.isEmpty,
+            let reply = session.ask("Unregister broker \(broker)? [y/N] "),
+            !["y", "yes"].contains(reply.lowercased())
+        else { return }
+        throw ClientError.invalid("broker \(broker) is still registered")
     }
 }

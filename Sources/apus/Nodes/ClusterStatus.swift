@@ -97,10 +97,9 @@ private struct ClusterHealth {
         if !hasController {
             problems.append("the controllers have no leader; apus quorum status says more")
         }
-        for voter in (try? await session.admin.quorum())?.voters ?? []
-        where voter.end == nil || voter.sinceFetch ?? 0 > 5000 {
-            problems.append(
-                "controller \(voter.id) is silent; start it, or remove it with apus quorum remove")
+        problems += (try? await session.admin.quorum())?.problems ?? []
+        if !failures.contains(where: \.isUnreachable) {
+            problems += try await session.coordinatorProblems(in: metadata)
         }
         problems += failures.filter(\.isUnreachable).map(\.description)
         for broker in brokers where broker.isFenced {
