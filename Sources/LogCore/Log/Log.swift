@@ -60,6 +60,8 @@ package final class Log: Sendable {
         var isEnding = false
         /// The log's directory is being renamed: its files cannot be found by their paths.
         var isMoving = false
+        /// The log was found to end here, below what its checkpoints say. Appends lower them first.
+        var shortenedEnd: Offset?
 
         var highWatermark: Offset? {
             get { contents == nil ? highWatermarkBefore : contents?.highWatermark }
@@ -116,14 +118,27 @@ package final class Log: Sendable {
                 guard state.contents != nil, !(appending && state.refusesAppends) else {
                     throw .closed(topicPartition)
                 }
-                if appending, state.contents?.isBeingCut == true { return nil }
+                if appending, state.contents?.isBeingCut == true || state.shortenedEnd != nil {
+                    return nil
+                }
                 // In place: taking the contents out would copy them.
                 return try body(&state.contents!, state.configuration)
             }
             if let result { return result }
             // Whoever truncates the log holds this until the cut is on disk.
             restructuring.withLock { _ in }
+            try lowerCheckpointsToShortenedEnd()
         }
+    }
+
+    /// Without this, records that replace lost ones would count as flushed, committed and cleaned after a
+    /// crash. Not done while the log is opened: a checkpoint's lock comes before the log's.
+    private func lowerCheckpointsToShortenedEnd() throws(LogError) {
+        guard let end = state.withLock({ $0.shortenedEnd }) else { return }
+        for file in [checkpoints.recoveryPoint, checkpoints.highWatermark, checkpoints.cleaner] {
+            try file.lower(topicPartition, to: end, context)
+        }
+        state.withLock { $0.shortenedEnd = nil }
     }
 
     /// Runs `body` while nobody else renames, removes or cuts the log's files. Blocks.
@@ -151,6 +166,7 @@ package final class Log: Sendable {
                 let end = contents.endOffset
                 if let mark = contents.highWatermark, mark > end { contents.highWatermark = end }
                 state.restoredHighWatermark = state.restoredHighWatermark.map { min($0, end) }
+                if end < plan.recoveryPoint { state.shortenedEnd = end }
                 state.found = loader.isTrusted ? contents.version : nil
                 state.contents = contents
                 state.phase = .open
