@@ -70,20 +70,3 @@ struct ClosestReplicaTests {
         #expect(mistaken.currentLeader.leaderId == Int32(leader))
     }
 }
-
-@Suite("Where records were sent from") struct SentPlacesTests {
-    @Test("who gets the same again is noticed, beside a few others")
-    func repeats() {
-        let places = SentPlaces()
-        func sent(_ offset: Int64, _ reader: UInt64) -> Bool {
-            places.repeats(Offset(offset), for: reader)
-        }
-        for reader in 1..<9 as Range<UInt64> { #expect(!sent(5, reader)) }
-        #expect(sent(5, 1))
-        #expect(!sent(6, 1))
-        #expect(!sent(5, 1))
-        // A ninth reader takes the place of one of them.
-        #expect(!sent(7, 9))
-        #expect(sent(7, 9))
-    }
-}

@@ -35,39 +35,52 @@ package enum RepairResult: Sendable, Equatable {
     case doesNotFit
 }
 
-/// Finding damage in what was written long ago, and writing it anew from another replica. No other reader
-/// looks at checksums: records are sent as they are on the disk.
+/// Finding damage in what was written long ago, and writing it anew from another replica.
 extension Log {
     /// Reads a part of one segment again, from the batch that holds `offset` on. Blocks.
     ///
     /// - Parameters:
     ///   - byteCount: about so many bytes.
     ///   - isClosedOnly: whether to leave out the segment that is appended to.
+    ///   - checksEpochs: whether a leader epoch that differs from the log's record of epochs is damage.
     package func check(
-        from offset: Offset, byteCount: Int, isClosedOnly: Bool
+        from offset: Offset, byteCount: Int, isClosedOnly: Bool, checksEpochs: Bool = true
     ) throws(LogError) -> CheckedPart {
-        guard let part = try part(from: offset, isClosedOnly) else { return .end }
+        guard let part = try part(from: offset, isClosedOnly, checksEpochs) else { return .end }
         if case .sound(let place) = part.check(byteCount: byteCount) {
             return .sound(
                 upTo: place.offset, byteCount: place.position - part.start.position)
         }
         // What was cut or cleaned away meanwhile looks like damage, too.
         return try restructure { () throws(LogError) in
-            guard let part = try self.part(from: offset, isClosedOnly) else { return .end }
+            guard let part = try self.part(from: offset, isClosedOnly, checksEpochs) else {
+                return .end
+            }
             switch part.check(byteCount: byteCount) {
             case .sound(let place):
                 return .sound(
                     upTo: place.offset, byteCount: place.position - part.start.position)
             case .damage(let place, let reason):
-                let next = try withContents { (contents, _) throws(LogError) in
-                    try contents.offset(after: place, beyond: part.target)
-                }
-                return .damaged(
-                    DamagedPlace(
-                        file: part.file.path, position: place.position, reason: reason,
-                        offset: place.offset, next: next))
+                return .damaged(try noteDamage(at: place, reason, in: part))
             }
         }
+    }
+
+    /// Stops trusting the part's segment, and describes the damage.
+    ///
+    /// - Precondition: `restructuring` has been held since the part was found.
+    func noteDamage(
+        at place: SegmentPart.Place, _ reason: String, in part: SegmentPart
+    ) throws(LogError) -> DamagedPlace {
+        let next = try withContents { (contents, _) throws(LogError) in
+            if let index = contents.segmentIndex(for: part.target) {
+                contents.segments[index].trusted.forget()
+            }
+            return try contents.offset(after: place, beyond: part.target)
+        }
+        return DamagedPlace(
+            file: part.file.path, position: place.position, reason: reason, offset: place.offset,
+            next: next)
     }
 
     /// Writes batches that another replica has over a damaged place, as far as they belong there. On
@@ -107,10 +120,12 @@ extension Log {
     }
 
     private func part(
-        from offset: Offset, _ isClosedOnly: Bool
+        from offset: Offset, _ isClosedOnly: Bool, _ checksEpochs: Bool = true
     ) throws(LogError) -> SegmentPart? {
         try withContents { (contents, _) throws(LogError) in
-            try contents.part(from: offset, isClosedOnly: isClosedOnly)
+            var part = try contents.part(from: offset, isClosedOnly: isClosedOnly)
+            if checksEpochs { part?.epochs = contents.epochs }
+            return part
         }
     }
 }
@@ -124,9 +139,7 @@ extension LogContents {
         guard target < endOffset, let index = segmentIndex(for: target),
             !isClosedOnly || index < activeIndex
         else { return nil }
-        var part = try segments[index].part(from: target, end: end(ofSegment: index), context)
-        part.epochs = epochs
-        return part
+        return try segments[index].part(from: target, end: end(ofSegment: index), context)
     }
 
     /// The next offset after a damaged place that an index leads to, or else the next segment's first.

@@ -16,6 +16,13 @@ struct SegmentPart: Sendable {
         /// Every batch up to the place is what was written.
         case sound(Place)
         case damage(Place, reason: String)
+
+        /// The batches before it are sound.
+        var place: Place {
+            switch self {
+            case .sound(let place), .damage(let place, _): place
+            }
+        }
     }
 
     private enum Judgement {
@@ -48,7 +55,8 @@ struct SegmentPart: Sendable {
             // A sector that cannot be read is damage, too: the batch that it is in is found below.
             let piece = min(
                 max(byteCount, Self.chunkBytes.lowerBound), Self.chunkBytes.upperBound)
-            let wanted = min(piece, size - chunkStart)
+            let wanted = min(
+                piece, size - chunkStart, max(limit - chunkStart, Self.chunkBytes.lowerBound))
             var batches = RecordBatches((try? file.read(count: wanted, at: chunkStart)) ?? .empty)
             do throws(BatchError) {
                 while let batch = try batches.next() {
@@ -72,15 +80,18 @@ struct SegmentPart: Sendable {
             }
             if place.position > chunkStart { continue }
             // It is longer than the chunk, or its length is wrong.
+            if isOutOfOrder(place) { return .damage(previous, reason: "offsets do not ascend") }
             switch judge(place) {
             case .damaged(let reason): return .damage(place, reason: reason)
             case .sound(let header):
-                limit = min(limit, place.position + byteCount)
+                if header.lastOffset >= target { limit = min(limit, place.position + byteCount) }
                 previous = place
                 place = Place(
                     position: place.position + header.sizeInBytes, offset: header.nextOffset)
             }
         }
+        // Only the next batch shows whether the base offset of the last one is right.
+        if isOutOfOrder(place) { return .damage(previous, reason: "offsets do not ascend") }
         return .sound(place.position < size ? place : Place(position: size, offset: end))
     }
 
@@ -109,6 +120,14 @@ struct SegmentPart: Sendable {
 
     private func follows(_ header: RecordBatchHeader, _ place: Place) -> Bool {
         header.baseOffset >= place.offset && header.lastOffset < end
+    }
+
+    /// Whether a batch begins at the place whose offsets do not belong there.
+    private func isOutOfOrder(_ place: Place) -> Bool {
+        var scanner = BatchScanner(
+            file: file, from: place.position, to: size, firstChunk: RecordBatchHeader.size)
+        guard case .batch(let header)? = try? scanner.peek() else { return false }
+        return !follows(header, place)
     }
 
     /// nil where the epoch is right, or nobody knows.

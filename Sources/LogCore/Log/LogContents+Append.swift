@@ -212,6 +212,7 @@ extension LogContents {
             }
             throw context.refusal(error)
         }
+        segments[active].trusted.noteAppend(start..<start + bytes.count, at: summary.now)
         reserveAhead(grownFrom: start, configuration)
         positions.noteAppend(
             PositionCache.Place(

@@ -49,7 +49,17 @@ extension LogContents {
             try segments[index].opened(files).holding()
         }
         let region = FileRegion(file: file, position: position, count: count)
-        return (slice(offset, region: region, isTruncated: !(isWhole && isLast)), index)
+        var found = slice(offset, region: region, isTruncated: !(isWhole && isLast))
+        found.trust = trust(in: position..<position + count, ofSegment: index)
+        return (found, index)
+    }
+
+    private func trust(in range: Range<Int>, ofSegment index: Int) -> SliceTrust {
+        let now = context.world.clock.wall()
+        let count = segments[index].trusted.count(atStartOf: range, now: now)
+        let probe = segments[index].trusted.probe(for: range, size: segments[index].size, now: now)
+        return SliceTrust(
+            byteCount: count, probe: count > 0 ? probe : nil, segment: segments[index].baseOffset)
     }
 
     private func slice(_ offset: Offset, region: FileRegion?, isTruncated: Bool) -> LogSlice {

@@ -49,6 +49,7 @@ package struct LogSlice: Sendable {
     package let lastStableOffset: Offset
     /// More could be read from here, were it not for `maxBytes` or the segment's end.
     package let isTruncatedByLimit: Bool
+    package var trust = SliceTrust()
 
     package var count: Int { region?.count ?? 0 }
     package var payload: Payload? { region.map { .file($0) } }

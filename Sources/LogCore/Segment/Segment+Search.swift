@@ -40,14 +40,17 @@ extension Segment {
 
     /// The segment from the batch that holds `target` on, to be read without the log's lock.
     ///
-    /// - Parameter end: where the next segment begins, or the log ends.
+    /// - Parameters:
+    ///   - end: where the next segment begins, or the log ends.
+    ///   - withPrevious: the part begins before that batch, so that its base offset can be judged.
     mutating func part(
-        from target: Offset, end: Offset, _ context: DirectoryContext
+        from target: Offset, end: Offset, withPrevious: Bool = false, _ context: DirectoryContext
     ) throws(LogError) -> SegmentPart {
         let file = try context.reading { () throws(FileError) in
             try opened(context.files).holding()
         }
-        var scanner = try scanner(of: file, before: target, context)
+        var scanner = try scanner(
+            of: file, before: target.advanced(by: withPrevious ? -1 : 0), context)
         var first = baseOffset
         if scanner.position > 0, case .batch(let header)? = try? scanner.peek() {
             first = header.baseOffset

@@ -38,6 +38,7 @@ struct Segment: Sendable {
     private var needsSync = false
     /// Used since housekeeping last looked.
     private(set) var wasTouched = true
+    var trusted: TrustedRanges
 
     /// A segment whose files are there; the transaction index only where `isTransactional`.
     init(
@@ -51,6 +52,7 @@ struct Segment: Sendable {
         self.size = size
         self.created = created
         self.jitter = jitter
+        trusted = TrustedRanges(at: created)
         let path = directory + "/"
         offsetIndex = IndexFile(path: path + LogFileName.name(baseOffset, .index) + suffix)
         timeIndex = IndexFile(path: path + LogFileName.name(baseOffset, .timeindex) + suffix)
@@ -242,6 +244,7 @@ struct Segment: Sendable {
     /// Cuts the file at a batch boundary and forgets marks that may lie after it.
     mutating func cut(to position: Int, _ files: any FileSystem) throws(FileError) {
         needsSync = true
+        trusted.forget(position..<Int.max)
         try opened(files).truncate(to: position)
         size = position
         if position == 0 { firstTimestamp = nil }

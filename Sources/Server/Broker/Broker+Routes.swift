@@ -21,6 +21,7 @@ extension Broker {
             controller: controller, view: view,
             coordinatorTopics: [configuration.offsetsTopic, configuration.transactionsTopic])
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
+        let checks = ReadChecks(damage: damage, world: world)
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
         let clientRoutes = [
@@ -33,8 +34,9 @@ extension Broker {
                     followers: FollowerSessions(
                         view: view, longPolls: longPolls, world: world,
                         limit: configuration.fetchSessionSlots,
-                        maxBytes: configuration.fetchMaxBytes, suspect: suspect),
-                    longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes)),
+                        maxBytes: configuration.fetchMaxBytes, checks: checks, suspect: suspect),
+                    longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
+                    checks: checks)),
             Route(ListOffsetsHandler(view: view, background: world.background)),
             Route(
                 MetadataHandler(

@@ -13,6 +13,9 @@ struct FetchReading: Sendable {
     let isolation: Isolation
     /// nil for a consumer.
     let follower: FetchingFollower?
+    let connection: UInt64
+    /// nil sends records unchecked.
+    let checks: ReadChecks?
     /// Where a consumer stands (`client.rack`); empty where it does not say.
     var rack = ""
     /// Not even one batch is read.
@@ -38,21 +41,49 @@ struct FetchReading: Sendable {
                 source = partition
                 try partition.check(currentLeaderEpoch: target.currentLeaderEpoch)
                 let nearer = nearerReplica(of: partition, target, in: cluster)
-                var read = try read(
+                let isFirst = outcome.byteCount == 0 && !outcome.isChecking
+                var (read, checkingCount) = try readChecked(
                     target, of: partition, room: nearer == nil ? room : 0,
-                    minOneBatch: nearer == nil && !isThrottled && outcome.byteCount == 0,
-                    isNews: isNews)
+                    minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
                 read.preferred = nearer
-                room = max(room - read.slice.count, 0)
+                // What is being checked takes room too, so that no more is checked than will be sent.
+                room = max(room - read.slice.count - checkingCount, 0)
+                if checkingCount > 0 { outcome.isChecking = true }
                 outcome.add(target, of: partition, read)
             } catch {
+                if error.code == .offsetOutOfRange, let source {
+                    checks?.checkLastSent(of: source, to: reader, asking: nil)
+                }
                 outcome.add(target, of: source, error)
             }
         }
         outcome.isEnough =
             outcome.hasError || outcome.byteCount >= minBytes || outcome.isCutShort
             || !outcome.sources.contains { $0 != nil }
+        if outcome.isChecking { outcome.isEnough = false }
         return outcome
+    }
+
+    private var reader: SentPlaces.Reader {
+        SentPlaces.Reader(connection: connection, isFollower: follower != nil)
+    }
+
+    /// What may be sent for one target, and how many bytes are withheld until they have been checked.
+    private func readChecked(
+        _ target: FetchTarget, of partition: Partition, room: Int, minOneBatch: Bool, isNews: Bool
+    ) throws(Refusal) -> (read: PartitionSlice, checkingCount: Int) {
+        var found = try read(
+            target, of: partition, room: room, minOneBatch: minOneBatch, isNews: isNews)
+        guard found.slice.count > 0, let checks else { return (found, 0) }
+        if isNews, checks.checkLastSent(of: partition, to: reader, asking: target.fetchOffset) {
+            found = try read(target, of: partition, room: room, minOneBatch: minOneBatch)
+        }
+        switch checks.verdict(on: found.slice, of: partition) {
+        case .send: return (found, 0)
+        case .checking: return (found.prefix(0), found.slice.count)
+        case .sendOnly(let count): return (found.prefix(count), 0)
+        case .refuse(let refusal): throw refusal
+        }
     }
 
     /// The partition as its leader has it, or also as a follower does where a consumer means that: who
@@ -80,7 +111,7 @@ struct FetchReading: Sendable {
         }
     }
 
-    /// What there is for one target.
+    /// What there is for one target, whether or not it may be sent.
     ///
     /// - Parameter room: the most bytes, whatever the client allows for the partition.
     func read(
@@ -108,6 +139,8 @@ struct FetchOutcome {
     private(set) var hasError = false
     /// Records end where a segment or a limit does, and more are there: waiting brings no more.
     private(set) var isCutShort = false
+    /// Records are withheld until they have been checked, which wakes the partition's waiters.
+    var isChecking = false
     var isEnough = false
     var targets: [FetchTarget] = []
     /// What is answered for each of `targets`.
@@ -172,6 +205,12 @@ struct FetchOutcome {
         targets[targets.count - 1].isSettled = false
         self.data.append(data)
         sources.append(partition)
+    }
+}
+
+extension PartitionSlice {
+    fileprivate func prefix(_ count: Int) -> PartitionSlice {
+        PartitionSlice(slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted)
     }
 }
 

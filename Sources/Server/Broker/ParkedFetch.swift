@@ -12,11 +12,13 @@ internal import Synchronization
 /// watermark moved; the deadline; the end of what the client sends. Effect: the answer, once. All
 /// steps but `wake` run on the connection's loop, so only `woken` is shared.
 ///
+/// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline.
+///
 /// An append costs a look at its own partition. All that the fetch names are read again only when
 /// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
 /// to every 20 ms: else a thousand of them would multiply the cost of each append.
 ///
-/// `@unchecked Sendable`: `sources`, `byteCount`, `isDone`, `looks` and `timer` are touched on the loop alone;
+/// `@unchecked Sendable`: `sources`, `byteCount`, the flags, `looks` and `timer` are touched on the loop alone;
 /// `woken` has a lock; the rest never changes.
 final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
     /// A partition that is there.
@@ -29,6 +31,9 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         var byteCount: Int
     }
 
+    /// How long past its deadline a fetch waits for a check.
+    private static let overtimeMilliseconds: Int64 = 2000
+
     private let call: Call<FetchResponse>
     private let reading: FetchReading
     private let sessions: FetchSessions
@@ -40,6 +45,9 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
     private var byteCount: Int
     private var timer: TimerToken?
     private var isDone = false
+    /// The last reading withheld records for a check.
+    private var isChecking: Bool
+    private var isOverdue = false
     /// How often it was woken though it had records already.
     private var looks: Int64 = 0
     /// Places among `sources` whose high watermark moved.
@@ -62,6 +70,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
             }
         }
         byteCount = outcome.byteCount
+        isChecking = outcome.isChecking
     }
 
     /// Waits until woken with enough, or until `deadline`. On the loop.
@@ -69,10 +78,18 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         for (place, source) in sources.enumerated() {
             source.partition.park(self, at: place, forEnd: reading.follower != nil)
         }
-        timer = loop.schedule(at: deadline) { [self] in finish(isLast: true) }
+        timer = loop.schedule(at: deadline) { [self] in passDeadline() }
         call.connection.whenEnding(call.slot, .longPoll) { [self] in finish(isLast: true) }
         // An append between the first reading and the parking woke nobody.
         look(at: Array(sources.indices))
+    }
+
+    private func passDeadline() {
+        (isOverdue, timer) = (true, nil)
+        finish(isLast: false)
+        if isDone { return }
+        let end = loop.now.adding(milliseconds: Self.overtimeMilliseconds)
+        timer = loop.schedule(at: end) { [self] in finish(isLast: true) }
     }
 
     /// There may be more to read at `place`. From any thread; many calls before the loop comes
@@ -101,7 +118,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
 
     private func look(at places: [Int]) {
         if isDone { return }
-        if longPolls.haveEnded || mayHaveEnough(at: places) { finish(isLast: false) }
+        if longPolls.haveEnded || isChecking || mayHaveEnough(at: places) { finish(isLast: false) }
     }
 
     /// Whether reading everything again is worth it, after something changed at `places`.
@@ -130,7 +147,8 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         if isDone { return }
         if !call.connection.isClosed {
             var outcome = reading.read()
-            guard outcome.isEnough || isLast || longPolls.haveEnded else { return note(outcome) }
+            let isDue = outcome.isEnough || isOverdue && !outcome.isChecking
+            guard isDue || isLast || longPolls.haveEnded else { return note(outcome) }
             call.answer(
                 sessions.conclude(reading.plan, &outcome, for: call.connection),
                 knowing: reading.view)
@@ -143,6 +161,7 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
 
     private func note(_ outcome: FetchOutcome) {
         byteCount = outcome.byteCount
+        isChecking = outcome.isChecking
         for place in sources.indices {
             sources[place].byteCount = outcome.byteCount(at: sources[place].target)
         }

@@ -14,7 +14,7 @@ internal import Synchronization
 ///   - after `maxWaitMs`, when the client sends no more, or when the broker stops.
 /// - Incremental sessions (KIP-227), leader epoch fencing (KIP-320), topics by id from 13
 ///   (KIP-516).
-/// - Records leave as pieces of segment files; no batch is opened. The first partition with data
+/// - Records leave as pieces of segment files. The first partition with data
 ///   gives at least one whole batch, whatever the limits say (KIP-74); later ones give none where
 ///   their first does not fit. After a whole batch may come a part of one.
 /// - A partition that is named again is read once, from where it was named last. A topic may come
@@ -26,7 +26,8 @@ internal import Synchronization
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
 /// - A consumer that is over its quota is answered at once, without records.
-/// - Who asks twice for the same records may have found them damaged, so they are looked at.
+/// - Records that come from the disk are checked before they are sent, and so are those that a reader was
+///   last sent when it goes back or out of range (`ReadChecks`). Damaged records are never sent.
 struct FetchHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 4...18
     static let endsWithConnection = true
@@ -40,6 +41,7 @@ struct FetchHandler: RequestHandler {
     let world: World
     /// `fetch.max.bytes`: no answer carries more, the first batch excepted.
     let maxBytes: Int
+    var checks: ReadChecks?
 
     static func isMetered(_ request: FetchRequest, version _: Int16) -> Bool {
         request.follower == nil
@@ -72,9 +74,10 @@ struct FetchHandler: RequestHandler {
             // No answer would ever hold more than `mostBytes`.
             minBytes: min(Int(request.minBytes), mostBytes),
             isolation: Isolation(level: request.isolationLevel), follower: request.follower,
-            rack: request.rackId, isThrottled: allowance == 0)
+            connection: call.connection.id, checks: checks, rack: request.rackId,
+            isThrottled: allowance == 0)
         var outcome = reading.read(isNews: true)
-        if outcome.isEnough || request.maxWaitMs <= 0 {
+        if outcome.isEnough || request.maxWaitMs <= 0 && !outcome.isChecking {
             return call.answer(
                 sessions.conclude(plan, &outcome, for: call.connection), knowing: view)
         }
@@ -82,7 +85,7 @@ struct FetchHandler: RequestHandler {
             call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
         let loop = call.connection.loop
         loop.enter {
-            parked.park(until: loop.now.adding(milliseconds: Int64(request.maxWaitMs)))
+            parked.park(until: loop.now.adding(milliseconds: Int64(max(request.maxWaitMs, 0))))
         }
     }
 }
@@ -146,13 +149,15 @@ extension FetchOutcome {
             if let source = sources[index] {
                 source.meter?.count(.fetches)
                 if data.errorCode != 0 { source.meter?.count(.failedFetches) }
-                if byteCount > 0 { source.noteSent(bytes: byteCount, toFollower: isForFollower) }
-                // Records that cannot be read at all are as suspect as those that are asked for again.
-                let isSuspect =
-                    byteCount > 0
-                    ? source.sent.repeats(target.fetchOffset, for: client.id)
-                    : data.errorCode == ErrorCode.kafkaStorageError.rawValue
-                if isSuspect { suspect(source, target.fetchOffset) }
+                if byteCount > 0 {
+                    source.noteSent(bytes: byteCount, toFollower: isForFollower)
+                    source.sent.note(
+                        SentPlaces.Sent(offset: target.fetchOffset, byteCount: byteCount),
+                        to: client.id)
+                } else if data.errorCode == ErrorCode.kafkaStorageError.rawValue {
+                    // A damaged header keeps the log from finding the records at all.
+                    suspect(source, target.fetchOffset)
+                }
             }
             let isNews = isNews(at: index)
             targets[index].sentHighWatermark = Offset(data.highWatermark)

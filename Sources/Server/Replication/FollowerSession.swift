@@ -78,7 +78,8 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             plan: FetchPlan(session: id, isIncremental: !isFirst, targets: []),
             version: call.version, view: context.view,
             maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
-            minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower)
+            minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
+            connection: connection.id, checks: context.checks)
         held = Held(call: call, reading: reading, isFull: isFirst)
         openWoken()
         look(isNews: true, isLast: request.maxWaitMs <= 0 || context.longPolls.haveEnded)
@@ -252,6 +253,7 @@ final class FollowerSessions: Sendable {
     let view: CurrentView
     let longPolls: LongPolls
     let maxBytes: Int
+    let checks: ReadChecks?
     let suspect: @Sendable (Partition, Offset) -> Void
     private let world: World
     private let limit: Int
@@ -260,13 +262,14 @@ final class FollowerSessions: Sendable {
     /// - Parameter limit: `max.incremental.fetch.session.cache.slots`
     init(
         view: CurrentView, longPolls: LongPolls, world: World, limit: Int, maxBytes: Int,
-        suspect: @escaping @Sendable (Partition, Offset) -> Void
+        checks: ReadChecks? = nil, suspect: @escaping @Sendable (Partition, Offset) -> Void
     ) {
         self.view = view
         self.longPolls = longPolls
         self.world = world
         self.limit = limit
         self.maxBytes = maxBytes
+        self.checks = checks
         self.suspect = suspect
     }
 

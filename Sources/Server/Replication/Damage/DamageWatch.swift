@@ -15,6 +15,8 @@ internal import Synchronization
 ///
 /// `@unchecked Sendable`: what changes is touched on `loop` only; `isStopped` is atomic.
 final class DamageWatch: @unchecked Sendable {
+    typealias Completion = @Sendable () -> Void
+
     private struct Suspicion: Hashable {
         let partition: TopicPartition
         let offset: Offset
@@ -42,14 +44,16 @@ final class DamageWatch: @unchecked Sendable {
 
     private let settings: ReplicaConfiguration
     private let view: CurrentView
-    private let loop: any EventLoop
+    let loop: any EventLoop
     private let world: World
     private let reader: ReplicaReader
     private let meter: DamageMeter?
 
     private let isStopped = Atomic<Bool>(false)
     private var isBusy = false
-    private var suspicions = Queue<(partition: Partition, offset: Offset)>()
+    private var suspicions = Queue<(partition: Partition, offset: Offset, done: Completion?)>()
+    /// Called when the suspicion that is being handled is settled.
+    private var completion: Completion?
     /// When places that were looked at may be again.
     private var looks: [Suspicion: MonotonicTime] = [:]
     /// What is damaged and could not be mended: said and counted once.
@@ -95,7 +99,17 @@ final class DamageWatch: @unchecked Sendable {
                 if looks.count >= Self.limit { return }
             }
             looks[suspicion] = now.adding(milliseconds: Self.patience)
-            suspicions.append((partition, offset))
+            suspicions.append((partition, offset, nil))
+            goOn()
+        }
+    }
+
+    /// As `suspect`, for damage that was found: it is never skipped, so the caller bounds its calls.
+    ///
+    /// - Parameter done: called on the loop after the attempt, whatever its result, unless the broker stops.
+    func repair(_ partition: Partition, at offset: Offset, then done: @escaping Completion) {
+        loop.execute { [self] in
+            suspicions.append((partition, offset, done))
             goOn()
         }
     }
@@ -104,7 +118,9 @@ final class DamageWatch: @unchecked Sendable {
 
     private func goOn() {
         if isBusy || isStopped.load(ordering: .relaxed) { return }
-        if let (partition, offset) = suspicions.popFirst() {
+        completion.take()?()
+        if let (partition, offset, done) = suspicions.popFirst() {
+            completion = done
             return look(at: offset, of: partition)
         }
         if due <= loop.now { return continueRound() }
