@@ -102,9 +102,12 @@ package final class Broker: Sendable {
                 world),
             traffic: metrics?.meters.traffic)
         self.partitions = partitions
+        damage = DamageWatch(
+            configuration, view: partitions.view, network: peers, world: world,
+            meter: metrics?.meters.damage)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
-            memory: memory)
+            memory: memory, damage: damage)
         self.coordinators = coordinators
         let compaction = Compaction(
             storage: storage, view: partitions.view, loop: network.loops[0],
@@ -130,9 +133,6 @@ package final class Broker: Sendable {
         storage.logUnclaimed(partitions.view.now.image, node: configuration.nodeID)
 
         longPolls = LongPolls(partitions.view)
-        damage = DamageWatch(
-            configuration, view: partitions.view, network: peers, world: world,
-            meter: metrics?.meters.damage)
         moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication)
         let routers = Self.makeRouters(

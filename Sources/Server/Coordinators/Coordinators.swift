@@ -13,13 +13,13 @@ struct Coordinators: Sendable {
 
     init(
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
-        memory: MemoryShares?
+        memory: MemoryShares?, damage: DamageWatch
     ) {
         let groupMemory = MemoryAllowance(limit: memory?.groups ?? .max)
         let idMemory = MemoryAllowance(limit: memory?.transactions ?? .max)
         let (loops, settings) = (network.loops, configuration.groups)
         groups = GroupCoordinator(
-            configuration.offsetsTopic, view: view, loops: loops, world: world,
+            configuration.offsetsTopic, view: view, loops: loops, world: world, damage: damage,
             make: {
                 GroupShard(
                     settings: settings, random: world.random, memory: groupMemory, cluster: $0)
@@ -39,7 +39,7 @@ struct Coordinators: Sendable {
         self.markers = markers
         let limits = configuration.transactions
         transactions = TransactionCoordinator(
-            configuration.transactionsTopic, view: view, loops: loops, world: world,
+            configuration.transactionsTopic, view: view, loops: loops, world: world, damage: damage,
             make: { TransactionShard(settings: limits, memory: idMemory, cluster: $0) },
             handleOrder: { markers.deliver($0, for: $1) })
         verifier = TransactionVerifier(

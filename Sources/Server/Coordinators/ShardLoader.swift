@@ -28,7 +28,12 @@ struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
     let pieceBytes: Int
     /// Makes a shard without state, from the metadata as it is then.
     let make: @Sendable (MetadataImage) -> Shard
+    /// Asks for the repair of the records at an offset.
+    var reportDamage: @Sendable (Offset) -> Void = { _ in }
 }
+
+/// Damaged places that one attempt to load reports.
+private let damageLimit = 100
 
 /// What a compressed batch may expand to.
 private let contentLimit = 64 << 20
@@ -41,11 +46,17 @@ extension ShardLoader where Shard: ~Copyable {
     /// - Parameter cluster: the metadata as it is now.
     func load(in cluster: MetadataImage) throws(LogReadError) -> LoadedShard<Shard> {
         let start = world.clock.monotonic()
+        let damage = try findDamage()
         var shard = make(cluster)
         var batches = try LogBatches(of: log, pieceBytes: pieceBytes)
         var count = 0
         while let batch = try batches.nextBatch() {
             count += try replay(batch, from: batches.file, into: &shard)
+        }
+        // The replay does not notice a wrong base offset, and may have skipped records because of it.
+        if let damage {
+            throw .log(
+                .corrupt(file: damage.file, position: damage.position, reason: damage.reason))
         }
         if count > 0 {
             let time = world.clock.monotonic().milliseconds(since: start)
@@ -56,6 +67,29 @@ extension ShardLoader where Shard: ~Copyable {
         let effects = shard.activate(
             at: ShardTime(monotonic: world.clock.monotonic(), wall: world.clock.wall()))
         return LoadedShard(shard, effects: effects)
+    }
+
+    /// Checks the whole log, and asks for the repair of what is damaged. Returns the first such place.
+    private func findDamage() throws(LogReadError) -> DamagedPlace? {
+        var (next, places) = (Offset.zero, [DamagedPlace]())
+        do throws(LogError) {
+            while places.count < damageLimit {
+                // No shard depends on the leader epochs.
+                switch try log.check(
+                    from: next, byteCount: 1 << 20, isClosedOnly: false, checksEpochs: false)
+                {
+                case .sound(let end, _): next = end
+                case .damaged(let place):
+                    reportDamage(place.offset)
+                    places.append(place)
+                    next = place.next
+                case .end: return places.first
+                }
+            }
+        } catch {
+            throw .log(error)
+        }
+        return places.first
     }
 
     /// Returns how many records there were.

@@ -29,6 +29,7 @@ final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
     private let view: CurrentView
     private let loops: [any EventLoop]
     private let world: World
+    private let damage: DamageWatch?
     let topic: CoordinatorTopic
     private let make: @Sendable (MetadataImage) -> Shard
     private let handleOrder: Driver.OrderHandler
@@ -38,13 +39,14 @@ final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
     ///   - handleOrder: does what a shard wants done outside of it.
     init(
         _ topic: CoordinatorTopic, view: CurrentView, loops: [any EventLoop], world: World,
-        make: @escaping @Sendable (MetadataImage) -> Shard,
+        damage: DamageWatch? = nil, make: @escaping @Sendable (MetadataImage) -> Shard,
         handleOrder: @escaping Driver.OrderHandler
     ) {
         self.topic = topic
         self.view = view
         self.loops = loops
         self.world = world
+        self.damage = damage
         self.make = make
         self.handleOrder = handleOrder
     }
@@ -93,8 +95,9 @@ extension ShardSet where Shard: ~Copyable {
     private func makeDriver(
         of partition: Partition, on loop: any EventLoop, _ image: MetadataImage
     ) -> Driver {
-        let loader = ShardLoader(
+        var loader = ShardLoader(
             log: partition.log, world: world, pieceBytes: topic.loadBytes, make: make)
+        loader.reportDamage = { [damage] in damage?.suspect(partition, at: $0) }
         return Driver(
             of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),
             compression: topic.compression, cluster: image, handleOrder: handleOrder)
