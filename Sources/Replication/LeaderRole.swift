@@ -182,6 +182,12 @@ package struct LeaderRole: Sendable {
     ) -> Bool {
         self.minimum = minimum
         if new.partitionEpoch >= assignment.partitionEpoch {
+            // A replica that is removed without lagging has left by itself, or was fenced. The high
+            // watermark must not wait for it as for one that is about to join.
+            for replica in assignment.inSync
+            where !new.inSync.contains(replica) && isCaughtUp(replica, at: now) {
+                followers[replica] = nil
+            }
             assignment = new
             pending = nil
             followers = followers.filter { new.replicas.contains($0.key) }

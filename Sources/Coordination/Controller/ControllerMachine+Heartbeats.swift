@@ -18,9 +18,12 @@ extension ControllerMachine {
             response.shouldShutDown = request.wantShutDown
             let losses =
                 request.wantShutDown ? [] : lossOfDirectories(request.offlineLogDirs, of: broker)
+            let hasNoDirectory =
+                !broker.directories.isEmpty
+                && broker.directories.allSatisfy(request.offlineLogDirs.contains)
             // Who has just lost a directory leads after the next heartbeat: only then is it known what it can lead.
             response.isFenced =
-                request.wantShutDown || request.wantFence
+                request.wantShutDown || request.wantFence || hasNoDirectory
                 || broker.isFenced && (!response.isCaughtUp || !losses.isEmpty)
             let change =
                 response.isFenced

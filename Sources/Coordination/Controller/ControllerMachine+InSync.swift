@@ -25,6 +25,12 @@ extension ControllerMachine {
                 do throws(Refusal) {
                     guard named[topic.topicId, default: []].insert(asked.partitionIndex).inserted
                     else { throw Refusal(.invalidRequest, "The partition is named twice.") }
+                    if asked.isWithdrawal {
+                        if let record = try withdrawal(of: sender, asked, of: topic.topicId) {
+                            records.append(record)
+                        }
+                        return result
+                    }
                     let partition = try self.partition(asked, of: topic.topicId, for: sender)
                     var change = PartitionChange(partition)
                     change.after.isr = try inSyncSet(asked, of: partition)

@@ -17,6 +17,10 @@ final class DirectoryContext: Sendable {
     let reservedBytes = Atomic(0)
     /// For what the logs remember of producers.
     let producerMemory: MemoryAllowance
+    /// A write failed for lack of space, and no probe has found room since.
+    let isFull = Atomic<Bool>(false)
+    /// Called when the directory fails or becomes full.
+    let troubleObserver = Mutex<@Sendable () -> Void>({})
     private let failed = Atomic<Bool>(false)
     private let cause = Mutex<FileError?>(nil)
     private let fullDisk: FullDiskLine
@@ -57,6 +61,7 @@ final class DirectoryContext: Sendable {
         failed.store(true, ordering: .releasing)
         if isFirst {
             world.log(.error, "log directory \(path) goes offline: \(error)")
+            troubleObserver.withLock { $0 }()
             // Of what was written some may be lost, though the machine goes on.
             try? world.files.remove(path + "/" + UnbrokenLives.fileName)
         }
@@ -91,7 +96,10 @@ final class DirectoryContext: Sendable {
 
     /// What a failed write is to its caller, where nothing counts that it has written.
     func refusal(_ error: FileError) -> LogError {
-        if error.isNoSpace { fullDisk.note() }
+        if error.isNoSpace {
+            fullDisk.note()
+            if !isFull.exchange(true, ordering: .relaxed) { troubleObserver.withLock { $0 }() }
+        }
         return error.isNoSpace || error.isOutOfDescriptors ? .io(error) : fail(error)
     }
 

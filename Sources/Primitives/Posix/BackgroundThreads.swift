@@ -115,6 +115,7 @@ extension BackgroundLane {
         case .maintenance: "maintenance"
         case .cleaning: "cleaning"
         case .lookup: "lookup"
+        case .probing: "probing"
         }
     }
 }

@@ -83,6 +83,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case cleaning
     /// Looking up host names. A name server that is away takes many seconds to say nothing.
     case lookup
+    /// Checks that disks respond. A disk that hangs may block every thread of the other lanes.
+    case probing
 
     /// Threads that the lane may have. A job that finds them all at work waits.
     public var threadCount: Int {
@@ -98,6 +100,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         // As many as `log.cleaner.threads` may ask for.
         case .cleaning: 64
         case .lookup: 4
+        // One for each log directory that hangs.
+        case .probing: 64
         }
     }
 

@@ -25,6 +25,7 @@ package final class Broker: Sendable {
     private let member: MetadataMember
     /// nil where there can be no other controller.
     private let heartbeats: Heartbeats?
+    private let diskWatch: DiskWatch?
     private let partitions: PartitionSet
     private let lagCheck: LagCheck?
     private let damage: DamageWatch
@@ -175,6 +176,14 @@ package final class Broker: Sendable {
                 interval: configuration.quorum.heartbeatMilliseconds, member: member,
                 offline: { [storage] in storage.offlineDirectoryIDs }, log: world.log) : nil
         heartbeats?.start()
+        diskWatch = heartbeats.map {
+            DiskWatch(
+                storage: storage, member: member, heartbeats: $0,
+                withdrawals: Withdrawals(
+                    node: configuration.nodeID, epoch: epoch, storage: storage, member: member,
+                    partitions: partitions))
+        }
+        diskWatch?.start()
         // Without company there is nobody who could lag.
         lagCheck =
             configuration.mayHaveCompany ? LagCheck(partitions, loop: network.loops[0]) : nil
@@ -196,6 +205,7 @@ package final class Broker: Sendable {
     ///
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
+        diskWatch?.stop()
         if let heartbeats { _ = network.wait { heartbeats.end($0) } }
         metrics?.stop()
         housekeeping.stop()

@@ -24,6 +24,8 @@ final class Heartbeats: @unchecked Sendable {
     private var isEnded = false
     /// The controller knows another process, or none, as this broker.
     private var isStale = false
+    /// The broker cannot follow the metadata, so it asks to be fenced. On the quorum's loop.
+    var wantsFence = false
 
     private var loop: any EventLoop { member.quorum.loop }
 
@@ -49,9 +51,10 @@ final class Heartbeats: @unchecked Sendable {
         }
     }
 
-    private func beat() {
+    /// Sends a heartbeat now. On the quorum's loop.
+    func beat() {
         let known = member.feed.image.broker(node)
-        let isWellKnown = known?.epoch == epoch && known?.isFenced == false
+        let isWellKnown = known?.epoch == epoch && known?.isFenced == false && !wantsFence
         if isEnded || member.controller.isActive && isWellKnown && offline().isEmpty { return }
         member.channel.ask(request) { [self] result in
             loop.execute { [self] in
@@ -75,6 +78,7 @@ final class Heartbeats: @unchecked Sendable {
         var request = BrokerHeartbeatRequest(
             node, epoch, applied: member.feed.offset)
         request.offlineLogDirs = offline()
+        request.wantFence = wantsFence
         return request
     }
 
@@ -92,6 +96,9 @@ final class Heartbeats: @unchecked Sendable {
     }
 
     private func wait(for farewell: Once, until deadline: MonotonicTime) {
+        // Without its metadata log a node does not learn who succeeds it as the active controller.
+        let quorum = member.quorum
+        if quorum.isLost, (quorum.machine.knownLeader?.id ?? node) == node { return farewell.run() }
         if loop.now >= deadline || member.quorum.hasLostMajority { return farewell.run() }
         _ = loop.schedule(at: loop.now.adding(milliseconds: Self.lookMilliseconds)) { [self] in
             wait(for: farewell, until: deadline)

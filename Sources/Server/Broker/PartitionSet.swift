@@ -110,6 +110,9 @@ final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
+    /// As `FetcherSet.pause`.
+    func pauseFetching(_ ids: Set<TopicPartition>) { fetchers.pause(ids) }
+
     /// Copies nothing more from other brokers.
     func stop() { fetchers.stop() }
 

@@ -137,6 +137,9 @@ struct Registration: Sendable {
     ) {
         member.channel.ask(request) { result in
             switch result {
+            // The controller's disk is full or has failed: it gets room, or a successor.
+            case _ where result.isStorageError && !configuration.quorum.isAlone:
+                after(Self.successionPause) { ask(request, done, then: next) }
             case .success(let response): next(response)
             // A majority of the quorum may still be to come.
             case .failure(let refusal) where refusal.code == .requestTimedOut:
@@ -177,6 +180,20 @@ struct Registration: Sendable {
             return entry
         }
         return request
+    }
+}
+
+extension Result where Success: ResponseMessage, Failure == Refusal {
+    fileprivate var isStorageError: Bool {
+        switch self {
+        case .failure(let refusal): return refusal.code == .kafkaStorageError
+        case .success(let response):
+            var isFound = false
+            response.forEachErrorCode(version: Success.versions.upperBound) { code in
+                if code == ErrorCode.kafkaStorageError.rawValue { isFound = true }
+            }
+            return isFound
+        }
     }
 }
 

@@ -173,6 +173,10 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
                     Undecided(end: quorum.nextOffset, answer: answer, refuse: job.refuse))
                 release(upTo: quorum.machine.highWatermark ?? .zero)
             } catch {
+                // The caller retries at the next controller.
+                if error.isNoSpace, quorum.resign(because: "\(error)") {
+                    return job.refuse(Self.notController)
+                }
                 // What the log does not take refuses this job alone, as long as the log is as it was.
                 if let refusal = error.refusal { return job.refuse(refusal) }
                 stop("\(error)")

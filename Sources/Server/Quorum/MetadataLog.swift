@@ -41,6 +41,10 @@ enum MetadataLogError: Error, Sendable, CustomStringConvertible {
         }
     }
 
+    var isNoSpace: Bool {
+        if case .log(let error) = self { error.isNoSpace } else { false }
+    }
+
     var description: String {
         switch self {
         case .log(let error): "metadata log: \(error)"
@@ -73,6 +77,12 @@ enum MetadataLogError: Error, Sendable, CustomStringConvertible {
                 + "does, and others can be added"
         case .bootstrap(let error): "\(error)"
         }
+    }
+}
+
+extension LogError {
+    fileprivate var isNoSpace: Bool {
+        if case .io(let error) = self { error.isNoSpace } else { false }
     }
 }
 
@@ -220,6 +230,27 @@ extension MetadataLog {
 // MARK: Writing
 
 extension MetadataLog {
+    var reserve: MetadataReserve { MetadataReserve(directory: directory, files: world.files) }
+
+    /// Appends batches of the leader as they are.
+    func copy(_ batches: Bytes) throws(MetadataLogError) {
+        try write { () throws(LogError) in
+            // An attempt that met a full disk may have appended the first ones.
+            let end = try log.logEndOffset
+            var (cursor, start) = (RecordBatches(batches), 0)
+            while let batch = try? cursor.next(), batch.header.nextOffset <= end {
+                start = cursor.position
+            }
+            try log.appendAsFollower(batches.slice(start..<batches.count))
+        }
+    }
+
+    private func write(_ body: () throws(LogError) -> Void) throws(MetadataLogError) {
+        do throws(LogError) { try reserve.spend(on: body, if: \.isNoSpace) } catch {
+            throw .log(error)
+        }
+    }
+
     /// Appends the quorum's own records as one batch.
     func append(
         _ controls: [ControlRecord], epoch: LeaderEpoch
@@ -252,10 +283,8 @@ extension MetadataLog {
         } catch {
             throw .compression(error)
         }
-        do throws(LogError) {
+        try write { () throws(LogError) in
             try log.append(bytes, leaderEpoch: epoch, now: world.clock.wall(), flushDuty: .caller)
-        } catch {
-            throw .log(error)
         }
     }
 }
@@ -326,7 +355,11 @@ extension MetadataLog {
 
     /// Replaces `quorum-state`. It is on disk when this returns. Blocks.
     func persist(_ state: ElectionState) throws(FileError) {
-        try Self.persist(state, of: replica, clusterID: clusterID, in: directory, world.files)
+        try reserve.spend(
+            on: { () throws(FileError) in
+                try Self.persist(
+                    state, of: replica, clusterID: clusterID, in: directory, world.files)
+            }, if: \.isNoSpace)
     }
 
     /// - Parameter directory: that of the log.

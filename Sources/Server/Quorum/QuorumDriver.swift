@@ -33,7 +33,7 @@ struct QuorumReply: Sendable {
 ///
 /// Inputs: requests of other nodes, records of the controller, and what comes back from effects. One
 /// event is handled after another, each with all its effects. What blocks runs in the background and
-/// comes back as an event. While the log is being cut, events wait.
+/// comes back as an event. While the log is being cut, or waits for room on a full disk, events wait.
 ///
 /// `@unchecked Sendable`: all of it is used on `loop` only, but for the constants and the atomic
 /// `committedVersion`.
@@ -46,6 +46,8 @@ final class QuorumDriver: @unchecked Sendable {
 
     /// Pause before a sync is tried again that a full disk did not take.
     private static let fullDiskPause: Int64 = 100
+    /// Milliseconds from the start to the first refill of the reserve, and between later ones.
+    private static let refillPauses: (first: Int64, later: Int64) = (1000, 10_000)
     /// Bytes of records in one answer.
     static let answerBytes = 8 << 20
 
@@ -64,9 +66,11 @@ final class QuorumDriver: @unchecked Sendable {
     private var effects = Queue<QuorumEffect>()
     private var notices = Queue<Notice>()
     private var isRunning = false
-    /// The log is being cut, or lost for good: events wait.
+    /// The log is being cut, waits for room, or is lost for good: events wait.
     private var isCutting = false
-    private var isLost = false
+    private(set) var isLost = false
+    /// Writes that have failed on a full disk and are being retried.
+    private var stalledWrites = 0
     private var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void] = [:]
     private var lastTicket: UInt64 = 0
     private var timer: (deadline: MonotonicTime, token: TimerToken)?
@@ -96,11 +100,35 @@ final class QuorumDriver: @unchecked Sendable {
     // MARK: Inputs
 
     /// Begins to take part. Once, from any thread.
-    func start() { loop.execute { self.step(.timePassed) } }
+    func start() {
+        loop.execute { [self] in
+            step(.timePassed)
+            refillReserve(after: Self.refillPauses.first)
+        }
+    }
+
+    /// Whether the disk is full and the reserve is used up, so that this node's metadata stands still.
+    var isWaitingForRoom: Bool { stalledWrites > 0 }
+
+    /// Lets another voter lead, if this node leads and there is one. Returns whether it resigned.
+    @discardableResult
+    func resign(because reason: String) -> Bool {
+        guard case .leader = machine.role, !machine.otherVoters.isEmpty, !isCutting else {
+            return false
+        }
+        log.world.log(.warn, "this node resigns as the active controller: \(reason)")
+        step(.resignationAsked)
+        return true
+    }
 
     /// Hands in a request of another node. From any thread.
     func serve(_ request: QuorumRequest, _ reply: @escaping @Sendable (QuorumReply) -> Void) {
         loop.execute { [self] in
+            if isWaitingForRoom {
+                // Requests must not pile up. The machine's epoch may not be on disk, so it is not named.
+                let answer = QuorumAnswer(error: .unknownLeaderEpoch, epoch: .zero, leader: nil)
+                return reply(complete(answer))
+            }
             lastTicket += 1
             let ticket = QuorumTicket(lastTicket)
             replies[ticket] = reply
@@ -289,26 +317,40 @@ final class QuorumDriver: @unchecked Sendable {
             }
             return true
         } then: { [self] isDone in
+            if isRepeated { stalledWrites -= 1 }
             if isDone { return step(.electionPersisted) }
-            if let stopped {
-                // It has told nobody.
-                self.stopped = nil
-                return stopped()
+            waitForRoom { [weak self] in self?.persist(state, isRepeated: true) }
+        }
+    }
+
+    /// Calls `retry` after a pause, which takes the write off `stalledWrites` when it has its result.
+    /// A node that is stopping does not wait: it has promised nothing that rests on the write.
+    private func waitForRoom(_ retry: @escaping @Sendable () -> Void) {
+        stalledWrites += 1
+        if let stopped = stopped.take() { return stopped() }
+        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.fullDiskPause), retry)
+    }
+
+    private func refillReserve(after milliseconds: Int64) {
+        _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [weak self] in
+            guard let self, !isLost else { return }
+            let isTaken = log.world.background.submit(to: .maintenance) { [self] in
+                log.reserve.refill()
+                loop.execute { self.refillReserve(after: Self.refillPauses.later) }
             }
-            let time = loop.now.adding(milliseconds: Self.fullDiskPause)
-            _ = loop.schedule(at: time) { [weak self] in self?.persist(state, isRepeated: true) }
+            if !isTaken { refillReserve(after: Self.refillPauses.later) }
         }
     }
 
     /// Changes the log's files.
-    private func change(_ effect: QuorumEffect) {
-        do {
+    private func change(_ effect: QuorumEffect, isRepeated: Bool = false) {
+        do throws(MetadataLogError) {
             switch effect {
             case .append(let batch):
                 // The controller's records are there already.
                 guard case .controls(let controls) = batch.content else { return }
                 try log.append(controls, epoch: batch.epoch)
-            case .copy(let batches): try log.log.appendAsFollower(batches.bytes)
+            case .copy(let batches): try log.copy(batches.bytes)
             case .truncate(let end):
                 isCutting = true
                 inBackground { [log] in
@@ -320,7 +362,16 @@ final class QuorumDriver: @unchecked Sendable {
             default: preconditionFailure("no change of the log: \(effect)")
             }
         } catch {
-            failed("\(error)")
+            guard error.isNoSpace else { return failed("\(error)") }
+            if !isRepeated { log.world.log(.error, "the metadata quorum waits: \(error)") }
+            isCutting = true
+            waitForRoom { [weak self] in
+                guard let self, !isLost else { return }
+                stalledWrites -= 1
+                isCutting = false
+                change(effect, isRepeated: true)
+                run()
+            }
         }
     }
 
@@ -332,6 +383,7 @@ final class QuorumDriver: @unchecked Sendable {
                 // The log was cut meanwhile. A later sync counts.
                 case .offsetOutOfRange: break
                 case .io(let error)? where error.isNoSpace:
+                    log.reserve.release()
                     let time = loop.now.adding(milliseconds: Self.fullDiskPause)
                     _ = loop.schedule(at: time) { [weak self] in self?.flush(id) }
                 case let error?: failed("metadata log: \(error)")
@@ -341,13 +393,25 @@ final class QuorumDriver: @unchecked Sendable {
     }
 
     /// Takes part in nothing more: nobody knows what is on disk.
-    private func failed(_ reason: String) {
+    func failed(_ reason: String) {
         if isLost { return }
         (isCutting, isLost) = (true, true)
+        announceResignation()
         observer?.logLost(reason)
         reportFailure(reason)
         stopped?()
         stopped = nil
+    }
+
+    /// Tells the other voters to elect a new leader, so that they need not wait for a timeout. All other
+    /// effects are dropped, because they may rest on what is lost.
+    private func announceResignation() {
+        guard case .leader = machine.role else { return }
+        var last: [QuorumEffect] = []
+        machine.step(.resignationAsked, at: loop.now, into: &last)
+        for effect in last {
+            if case .send(_, _, .endEpoch) = effect { carryOut(effect) }
+        }
     }
 
     /// Runs what blocks, one after another, and `next` on the loop when it is done.

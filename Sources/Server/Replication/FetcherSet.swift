@@ -16,6 +16,8 @@ final class FetcherSet: Sendable {
         var fetchers: [BrokerID: ReplicaFetcher] = [:]
     }
     private let state = Mutex(State())
+    /// Not in `state`, whose holder may be waiting for a disk that hangs.
+    private let pauses = Mutex<(ids: Set<TopicPartition>, fetchers: [ReplicaFetcher])>(([], []))
     private let own: BrokerID
     private let epoch: BrokerEpoch
     private let listener: String
@@ -77,7 +79,20 @@ final class FetcherSet: Sendable {
             from: leader, to: own, directory, network: network,
             loop: loops[Int(leader.rawValue) % loops.count], world: world)
         state.fetchers[leader] = fetcher
+        pauses.withLock { pauses in
+            pauses.fetchers.append(fetcher)
+            if !pauses.ids.isEmpty { fetcher.pause(pauses.ids) }
+        }
         return fetcher
+    }
+
+    /// Stops fetching these partitions, and resumes all others. From any thread; never blocks.
+    func pause(_ ids: Set<TopicPartition>) {
+        pauses.withLock { pauses in
+            if pauses.ids == ids { return }
+            pauses.ids = ids
+            for fetcher in pauses.fetchers { fetcher.pause(ids) }
+        }
     }
 
     func stop() {
@@ -85,6 +100,7 @@ final class FetcherSet: Sendable {
             defer { (state.fetchers, state.followed) = ([:], [:]) }
             return state.fetchers.sorted { $0.key < $1.key }.map(\.value)
         }
+        pauses.withLock { $0.fetchers = [] }
         for fetcher in fetchers { fetcher.stop() }
     }
 }

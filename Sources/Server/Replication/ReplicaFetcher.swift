@@ -60,6 +60,9 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     private var followed: [TopicPartition: Followed] = [:]
     private var resting: Set<TopicPartition> = []
+    /// Not fetched, so that they do not rejoin the in-sync sets: their disk is full or hangs.
+    private var paused: Set<TopicPartition> = []
+    private var isStartCheckScheduled = false
     private var session = LeaderSession()
     private var link: PeerLink?
     private var requestsUnderWay = 0
@@ -162,7 +165,9 @@ final class ReplicaFetcher: @unchecked Sendable {
 
     /// nil where the partition is not to be fetched now.
     private func position(of id: TopicPartition) -> Position? {
-        guard let one = followed[id], case .fetching = one.phase else { return nil }
+        guard let one = followed[id], case .fetching = one.phase, !paused.contains(id) else {
+            return nil
+        }
         // What others have copied holds up this one, too.
         if let end = one.partition.receivingDebtEnd {
             putToRest(id, until: end)
@@ -400,6 +405,54 @@ final class ReplicaFetcher: @unchecked Sendable {
                 let found = response.topics.first?.partitions.first, found.errorCode == 0
             else { return answer(nil) }
             answer(Offset(found.offset))
+        }
+    }
+
+    // MARK: Pausing
+
+    /// Between two requests for the leader's log start of a paused partition.
+    private static let startCheckMilliseconds: Int64 = 5000
+
+    /// Stops fetching these partitions, and resumes all others. From any thread.
+    func pause(_ ids: Set<TopicPartition>) {
+        loop.execute { [self] in
+            for id in paused.symmetricDifference(ids) where followed[id] != nil { session.note(id) }
+            paused = ids
+            scheduleStartCheck()
+            fetchSoon()
+        }
+    }
+
+    private func scheduleStartCheck() {
+        if paused.isEmpty || isStartCheckScheduled { return }
+        isStartCheckScheduled = true
+        let time = loop.now.adding(milliseconds: Self.startCheckMilliseconds)
+        _ = loop.schedule(at: time) { [weak self] in
+            guard let self else { return }
+            isStartCheckScheduled = false
+            for id in paused.sorted() { if let one = followed[id] { followStart(of: one) } }
+            scheduleStartCheck()
+        }
+    }
+
+    /// Deletes what the leader has deleted, which may be how a full disk gets room.
+    private func followStart(of one: Followed) {
+        let (partition, id) = (one.partition, one.partition.id)
+        ask(for: -2, one) { [self] start in
+            guard let start, start > .zero, paused.contains(id),
+                case .fetching? = followed[id]?.phase
+            else { return }
+            work(on: one) { () throws(Refusal) in
+                let log = partition.log
+                if let end = try? log.logEndOffset, start > end {
+                    return try partition.restart(in: one.epoch, at: start)
+                }
+                // Records above the high watermark may differ from the leader's.
+                guard let mark = log.highWatermark else { return }
+                try partition.copy(
+                    .empty, in: one.epoch, at: .none, highWatermark: mark,
+                    logStart: min(start, mark))
+            }
         }
     }
 

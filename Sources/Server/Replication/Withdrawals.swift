@@ -1,0 +1,107 @@
+internal import ApusCoordination
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusWireProtocol
+internal import LogCore
+
+/// Keeps replicas out of the in-sync sets while their log directory cannot be written.
+///
+/// Input: the directories in trouble, and the newest metadata. Effects: fetching is paused, and the
+/// controller is asked to remove the replicas, which also moves their leadership. A replica that
+/// `MetadataImage.mayWithdraw` does not allow to leave goes on as usual. Once its directory is well,
+/// a replica fetches and rejoins like any follower.
+///
+/// It takes no lock of a partition or a log, because a thread that hangs on the disk may hold it.
+///
+/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
+final class Withdrawals: @unchecked Sendable {
+    /// Partitions in one request.
+    private static let limit = 2000
+    /// Milliseconds before the request is repeated for unchanged metadata.
+    private static let retryMilliseconds: Int64 = 5000
+
+    private let node: BrokerID
+    private let epoch: BrokerEpoch
+    private let storage: Storage
+    private let member: MetadataMember
+    private let partitions: PartitionSet
+    private var requestsInFlight = 0
+    private var troubled: [Int] = []
+    /// What the last requests were based on.
+    private var last: (offset: Offset, troubled: [Int], time: MonotonicTime)?
+
+    private var loop: any EventLoop { member.quorum.loop }
+
+    init(
+        node: BrokerID, epoch: BrokerEpoch, storage: Storage, member: MetadataMember,
+        partitions: PartitionSet
+    ) {
+        self.node = node
+        self.epoch = epoch
+        self.storage = storage
+        self.member = member
+        self.partitions = partitions
+    }
+
+    /// To be called whenever the metadata changes, and periodically.
+    ///
+    /// - Parameter troubled: indexes into `Storage.directories`.
+    func reconcile(troubled: [Int]) {
+        self.troubled = troubled
+        if troubled.isEmpty {
+            if last.take() != nil { partitions.pauseFetching([]) }
+            return
+        }
+        let image = member.feed.newest
+        if requestsInFlight > 0 { return }
+        if let last, last.offset == image.provenance.offset, last.troubled == troubled,
+            loop.now < last.time.adding(milliseconds: Self.retryMilliseconds)
+        {
+            return
+        }
+        last = (image.provenance.offset, troubled, loop.now)
+
+        var paused: Set<TopicPartition> = []
+        var leaving: [(topic: TopicID, partition: PartitionImage)] = []
+        for topic in image.topicsByName {
+            for partition in topic.partitions where partition.replicas.contains(node) {
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                guard isTroubled(id) else { continue }
+                let leaves = image.mayWithdraw(node, from: partition, of: topic.id)
+                if leaves { leaving.append((topic.id, partition)) }
+                if leaves || !partition.isr.contains(node) { paused.insert(id) }
+            }
+        }
+        partitions.pauseFetching(paused)
+        for start in stride(from: 0, to: leaving.count, by: Self.limit) {
+            send(leaving[start...].prefix(Self.limit))
+        }
+    }
+
+    /// A replica without a log counts too: its log may have found no room.
+    private func isTroubled(_ id: TopicPartition) -> Bool {
+        storage.directories.firstIndex { $0.log(id) != nil }.map(troubled.contains) ?? true
+    }
+
+    private func send(_ leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
+        var request = AlterPartitionRequest()
+        (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
+        for (topicID, partition) in leaving {
+            if request.topics.last?.topicId != topicID {
+                var topic = AlterPartitionRequest.TopicData()
+                topic.topicId = topicID
+                request.topics.append(topic)
+            }
+            request.topics[request.topics.count - 1].partitions.append(
+                .init(withdrawingFrom: partition))
+        }
+        requestsInFlight += 1
+        // The outcome arrives with the metadata.
+        member.channel.ask(request) { [self] _ in
+            loop.execute { [self] in
+                requestsInFlight -= 1
+                reconcile(troubled: troubled)
+            }
+        }
+    }
+}
