@@ -16,15 +16,29 @@ internal import Synchronization
 ///
 /// A thread that waits carries out the round itself unless another is at it, so where there is one
 /// thread only, none ever sleeps. A completion must not wait in turn.
+///
+/// The metadata log has rounds of its own, which sync file by file. A sync of the whole file system
+/// waits for everybody's dirty pages, and a quorum that waits that long loses its leader.
 final class GroupCommit: Sendable {
     private let world: World
     private let volume: (any Volume)?
     private let pool: FilePool
     private let rounds = Mutex(CommitRounds())
     private let costs = Mutex(SyncCosts())
+    /// Takes every request for the metadata log, because a log must not be in two rounds at once.
+    /// nil in that instance itself.
+    private let metadata: GroupCommit?
+
+    private static let metadataTopic = "__cluster_metadata"
 
     /// - Parameter volume: the file system of the directory, where it can be synced as a whole.
-    init(world: World, volume: (any Volume)?, pool: FilePool) {
+    convenience init(world: World, volume: (any Volume)?, pool: FilePool) {
+        let metadata = GroupCommit(world: world, volume: nil, pool: pool, metadata: nil)
+        self.init(world: world, volume: volume, pool: pool, metadata: metadata)
+    }
+
+    private init(world: World, volume: (any Volume)?, pool: FilePool, metadata: GroupCommit?) {
+        self.metadata = metadata
         self.world = world
         self.volume = volume
         self.pool = pool
@@ -35,6 +49,19 @@ final class GroupCommit: Sendable {
 
     /// Returns when all logs are on disk, or will not be: an error for each that is not.
     func commit(_ requests: [Request], _ depth: CommitDepth) -> [LogError?] {
+        guard let metadata, requests.contains(where: Self.isForMetadata) else {
+            return wait(for: requests, depth)
+        }
+        var own = metadata.wait(for: requests.filter(Self.isForMetadata), depth)[...]
+        var shared = wait(for: requests.filter { !Self.isForMetadata($0) }, depth)[...]
+        return requests.map { Self.isForMetadata($0) ? own.removeFirst() : shared.removeFirst() }
+    }
+
+    private static func isForMetadata(_ request: Request) -> Bool {
+        request.log.topicPartition.topic == metadataTopic
+    }
+
+    private func wait(for requests: [Request], _ depth: CommitDepth) -> [LogError?] {
         if requests.isEmpty { return [] }
         let ticket = CommitTicket(requests: requests.count)
         let waiters = requests.enumerated().map { number, request in
@@ -55,6 +82,9 @@ final class GroupCommit: Sendable {
     func commit(
         _ request: Request, _ depth: CommitDepth, then body: @escaping @Sendable (LogError?) -> Void
     ) {
+        if let metadata, Self.isForMetadata(request) {
+            return metadata.commit(request, depth, then: body)
+        }
         let waiter = CommitWaiter(
             log: request.log, target: request.target, depth: depth, owner: .completion(body))
         guard case .schedule = rounds.withLock({ $0.join([waiter], canLead: false) }) else {
