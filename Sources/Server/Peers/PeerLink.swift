@@ -54,6 +54,8 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     private static let connectMilliseconds: Int64 = 2000
     /// A step of a login may wait for the answers to earlier requests, which have limits of their own.
     private static let loginMilliseconds: Int64 = 60_000
+    /// A probe that comes later than this after the last one starts without knowledge.
+    private static let probeMilliseconds: Int64 = 500
     /// Every node that can be a peer knows this version of ApiVersions.
     private static let versionsVersion: Int16 = 3
 
@@ -73,8 +75,9 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     private var sent: [Int32: (version: Int16, Pending)] = [:]
     private var lastNumber: UInt64 = 0
     private var lastCorrelation: Int32 = 0
-    /// Nobody listened there when it was last tried.
+    /// The last attempt to connect was refused. Only up to date after `probe`.
     private(set) var isRefused = false
+    private var lastProbe: MonotonicTime?
 
     /// - Parameters:
     ///   - loop: of the network; nil for its first.
@@ -143,8 +146,15 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    /// Finds out whether somebody listens there, if there is no connection.
+    /// Finds out whether somebody listens there, if there is no connection. That takes a moment, so
+    /// callers repeat it.
+    ///
+    /// A refusal from before they began is forgotten: the node may have come back without this link
+    /// being used.
     func probe() {
+        let sinceLast = lastProbe.map { loop.now.milliseconds(since: $0) } ?? .max
+        if sinceLast > Self.probeMilliseconds { isRefused = false }
+        lastProbe = loop.now
         if case .closed = state { connect() }
     }
 
@@ -177,6 +187,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         // Its end was told before it was known here.
         if connection.isClosed { return end(.disconnected("it closed the connection at once")) }
         state = .asking(connection)
+        isRefused = false
         lastCorrelation &+= 1
         let frame = ApiVersionsRequest.ofThisNode.frame(
             version: Self.versionsVersion, correlationID: lastCorrelation, clientID: clientID)
@@ -243,7 +254,6 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
             for api in response.apiKeys where api.minVersion <= api.maxVersion {
                 known[APIKey(rawValue: api.apiKey)] = api.minVersion...api.maxVersion
             }
-            isRefused = false
             loginDue = loop.now
             proceed(on: connection)
         } catch {
@@ -279,7 +289,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         case .closed, .connecting: break
         }
         state = .closed
-        if case .refused = failure { isRefused = true }
+        if case .refused = failure { isRefused = true } else { isRefused = false }
         let unanswered =
             sent.sorted { $0.key < $1.key }.map(\.value.1)
             + waiting.sorted { $0.key < $1.key }.map(\.value)
