@@ -11,6 +11,7 @@ internal import ApusWireProtocol
 ///   answer then waits for the creation and describes the new topic, where Kafka makes the client
 ///   ask again.
 /// - Brokers are listed with their address on the listener that was asked.
+/// - The controller id is this broker's own, where Kafka names a random one.
 struct MetadataHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...13
 
@@ -60,7 +61,8 @@ struct MetadataHandler: RequestHandler {
         let image = view.now.image
         var response = MetadataResponse()
         response.clusterId = image.clusterID
-        for node in image.reachableBrokers(on: call.connection.listenerName) {
+        let brokers = image.reachableBrokers(on: call.connection.listenerName)
+        for node in brokers {
             var broker = MetadataResponse.MetadataResponseBroker()
             broker.nodeId = node.id.rawValue
             broker.host = node.host
@@ -68,8 +70,7 @@ struct MetadataHandler: RequestHandler {
             broker.rack = node.rack
             response.brokers.append(broker)
         }
-        // Clients send controller requests here; any broker takes them.
-        response.controllerId = response.brokers.first?.nodeId ?? BrokerID.none.rawValue
+        response.controllerId = brokers.forwarder(preferring: view.now.settings.nodeID).rawValue
         let withOperations = request.includeTopicAuthorizedOperations
         if let asked = request.topics, !(call.version == 0 && asked.isEmpty) {
             var named = NamedOnce<TopicKey>()
@@ -117,6 +118,15 @@ struct MetadataHandler: RequestHandler {
         }
         topic.errorCode = code.rawValue
         return topic
+    }
+}
+
+extension [ReachableBroker] {
+    /// The broker that clients are told is the controller. Any broker forwards their requests, but
+    /// only the one that responds is sure to be alive.
+    func forwarder(preferring own: BrokerID) -> BrokerID {
+        let unfenced = first { $0.id == own && !$0.isFenced } ?? first { !$0.isFenced }
+        return unfenced?.id ?? BrokerID.none
     }
 }
 

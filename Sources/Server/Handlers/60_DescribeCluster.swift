@@ -22,9 +22,9 @@ struct DescribeClusterHandler: RequestHandler {
         }
         response.endpointType = 1
         response.clusterId = image.clusterID
-        for node in image.reachableBrokers(
+        let brokers = image.reachableBrokers(
             on: call.connection.listenerName, includingFenced: request.includeFencedBrokers)
-        {
+        for node in brokers {
             var broker = DescribeClusterResponse.DescribeClusterBroker()
             broker.brokerId = node.id.rawValue
             broker.host = node.host
@@ -33,7 +33,7 @@ struct DescribeClusterHandler: RequestHandler {
             broker.isFenced = node.isFenced
             response.brokers.append(broker)
         }
-        response.controllerId = response.brokers.first?.brokerId ?? BrokerID.none.rawValue
+        response.controllerId = brokers.forwarder(preferring: view.now.settings.nodeID).rawValue
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = AuthorizedOperations.cluster
         }
