@@ -5,7 +5,8 @@ extension ControllerMachine {
     /// Notes in which log directories a broker's replicas lie (KIP-858).
     ///
     /// A replica in a directory that the broker has not registered cannot be used: the partition
-    /// loses it as if the broker were gone.
+    /// loses it as if the broker were gone. A replica counts where it is first named, so there is at
+    /// most one record for each replica of the broker.
     package func assignReplicasToDirs(
         _ request: AssignReplicasToDirsRequest
     ) -> Decision<AssignReplicasToDirsResponse> {
@@ -16,6 +17,7 @@ extension ControllerMachine {
             return Decision(response)
         }
         var records: [MetadataRecord] = []
+        var named: [TopicID: Set<Int32>] = [:]
         response.directories = request.directories.map { directory in
             var answer = AssignReplicasToDirsResponse.DirectoryData()
             answer.id = directory.id
@@ -26,6 +28,9 @@ extension ControllerMachine {
                     var result = AssignReplicasToDirsResponse.PartitionData()
                     result.partitionIndex = partition.partitionIndex
                     do throws(Refusal) {
+                        guard
+                            named[topic.topicId, default: []].insert(result.partitionIndex).inserted
+                        else { throw Refusal(.invalidRequest, "The partition is named twice.") }
                         records += try assignment(
                             of: partition.partitionIndex, topic.topicId, on: broker,
                             to: directory.id)

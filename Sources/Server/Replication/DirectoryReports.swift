@@ -31,12 +31,22 @@ struct DirectoryReports: Sendable {
         }
         let open = unknown(places, to: image)
         if open.isEmpty { return }
-        controller.ask(AssignReplicasToDirsRequest(open, of: node, epoch)) { _ in
+        send(AssignReplicasToDirsRequest(open, of: node, epoch)) {
             loop.execute {
                 _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) {
                     send(open, pause: min(2 * pause, Self.pauses.upperBound))
                 }
             }
+        }
+    }
+
+    /// Sends the request in parts, one at a time. Calls `done` after the last, or after a failure.
+    private func send(_ request: AssignReplicasToDirsRequest, done: @escaping @Sendable () -> Void)
+    {
+        let (first, rest) = request.split()
+        controller.ask(first) { result in
+            guard let rest, case .success = result else { return done() }
+            send(rest, done: done)
         }
     }
 
