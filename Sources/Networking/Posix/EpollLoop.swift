@@ -69,6 +69,8 @@ protocol ReadinessSource: AnyObject {
     var readStorage = ReadStorage()
     private var kept: KeptMemory
     private var reliefTimer: TimerToken?
+    /// Connections whose next request waits until the loop is no longer crowded, and since when.
+    private var awaitingRoom: [(connection: SocketConnection, since: MonotonicTime)] = []
     let vectors = UnsafeMutableBufferPointer<iovec>.allocate(capacity: vectorsACall)
 
     private enum LoopEnd {
@@ -188,10 +190,37 @@ protocol ReadinessSource: AnyObject {
 
     var isMemoryShort: Bool { kept.isShort }
 
-    /// A connection keeps `bytes` now, after `before`.
-    func keeps(_ bytes: Int, after before: Int) {
-        kept.change(from: before, to: bytes)
-        if kept.isShort, reliefTimer == nil { relieveLater() }
+    var isCrowded: Bool { kept.isCrowded }
+
+    /// A connection keeps `use` now, after `before`.
+    func keeps(_ use: KeptMemory.Use, after before: KeptMemory.Use) {
+        kept.change(from: before, to: use)
+        if kept.isShort || kept.isCrowded, reliefTimer == nil { relieveLater() }
+        if awaitingRoom.isEmpty || kept.isCrowded { return }
+        for (connection, _) in awaitingRoom { connection.memoryWasFreed() }
+        awaitingRoom = []
+    }
+
+    /// Calls the connection's `memoryWasFreed` when the loop is no longer crowded.
+    func waitForRoom(_ connection: SocketConnection) { awaitingRoom.append((connection, now)) }
+
+    /// Closes the connections that keep the most, lingering ones first, once a request has waited too
+    /// long for room. Their responses may depend on that request, as a producer's on a follower's fetch.
+    private func makeRoom() {
+        awaitingRoom.removeAll { $0.connection.isClosed }
+        guard let since = awaitingRoom.first?.since,
+            now.milliseconds(since: since) >= FrameMemory.patienceMilliseconds
+        else { return }
+        func rank(_ connection: SocketConnection) -> (Int, Int) {
+            (connection.isOpen ? 0 : 1, connection.memoryUse.share)
+        }
+        let crowd = sources.elements.compactMap { $0 as? SocketConnection }
+            .filter { $0.memoryUse.share > 0 }.sorted { rank($0) > rank($1) }
+        for connection in crowd where !kept.hasRoom {
+            connection.violation(
+                "too many connections keep requests or responses in memory, and others wait for it"
+                    + " (memory.max)")
+        }
     }
 
     /// Memory that is short for long is kept by peers who do not take what they have asked for.
@@ -201,7 +230,12 @@ protocol ReadinessSource: AnyObject {
     }
 
     private func relieve() {
-        reliefTimer = nil
+        // Last, so that connections which are closed here start no second timer.
+        defer {
+            reliefTimer = nil
+            if kept.isShort || kept.isCrowded { relieveLater() }
+        }
+        makeRoom()
         if !kept.isShort { return }
         let greediest = sources.elements.compactMap { $0 as? SocketConnection }
             .filter { !$0.mayWrite && !$0.isOfCluster }.max { $0.keptBytes < $1.keptBytes }
@@ -210,7 +244,6 @@ protocol ReadinessSource: AnyObject {
                 "it does not read its answers, which take \(greediest.keptBytes) bytes of memory,"
                     + " and memory is short (memory.max)")
         }
-        relieveLater()
     }
 
     // MARK: The thread

@@ -17,7 +17,12 @@ extension SocketConnection {
     }
 
     /// Whether it keeps more than it may while memory is short.
-    private var isImmodest: Bool { home.isMemoryShort && keptBytes > KeptMemory.modest }
+    private var isImmodest: Bool {
+        isCrowded ? keptBytes > 0 : home.isMemoryShort && keptBytes > KeptMemory.modest
+    }
+
+    /// Whether it is one of too many clients that keep memory; see `KeptMemory`.
+    private var isCrowded: Bool { home.isCrowded && !isOfCluster }
 
     func mute() {
         home.requireCurrent()
@@ -96,8 +101,9 @@ extension SocketConnection {
     private func receiveOnce() -> Int {
         let body = unsafe frames.freeMemory ?? UnsafeMutableRawBufferPointer(start: nil, count: 0)
         let length = max(frames.recentLength, frames.reservedBytes)
-        let next = unsafe home.readStorage.room(
-            limit: length > Self.longFrame ? Self.peek : ReadStorage.capacity)
+        let isCrowded = isCrowded
+        let limit = isCrowded ? KeptMemory.small : ReadStorage.capacity
+        let next = unsafe home.readStorage.room(limit: length > Self.longFrame ? Self.peek : limit)
         // A message for TLS itself counts little, but takes its time.
         guard let result = unsafe receive(into: body, then: next) else { return 1 }
         switch result {
@@ -123,7 +129,8 @@ extension SocketConnection {
                 deliver(frame)
                 frameMemory?.release(reserved, of: self)
             }
-            if let chunk { parse(chunk) }
+            // A copy, because whoever keeps a slice keeps the whole storage.
+            if let chunk { parse(isCrowded ? Bytes(chunk.array) : chunk) }
             return count
         }
     }
@@ -153,6 +160,7 @@ extension SocketConnection {
         deliveredBytes = frame.count
         handler?.received(frame: frame, on: self)
         deliveredBytes = 0
+        if isCrowded { noteMemory() }
     }
 
     /// Hands out the frames of a chunk; keeps what is left of it when reading has to stop.
@@ -197,6 +205,11 @@ extension SocketConnection {
 
     /// Returns false where the frame has to wait for memory.
     private func reserveMemory(_ length: Int) -> Bool {
+        if isCrowded, length > KeptMemory.small {
+            waitsForMemory = true
+            home.waitForRoom(self)
+            return false
+        }
         guard let frameMemory, !frameMemory.reserve(length, for: self, at: home.now) else {
             return true
         }

@@ -63,7 +63,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     /// When it looks who keeps the memory.
     var memoryTimer: TimerToken?
     /// What it kept in memory when that was last looked at.
-    private(set) var keptBytes = 0
+    private(set) var memoryUse = KeptMemory.Use()
     /// The system has told of the end of what the peer sends; bytes before it may be left.
     private(set) var peerEnded = false
     var isHeldBack = false
@@ -126,12 +126,16 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
 
     var isOfCluster: Bool { frameMemory == nil }
 
+    var keptBytes: Int { memoryUse.kept }
+
     /// Looks at how much it keeps in memory: after requests were handed out, and after answers have left.
     func noteMemory() {
         let now = isClosed ? 0 : output.memory + replies.heldBytes + replies.unansweredBytes
-        if now == keptBytes { return }
-        home.keeps(now, after: keptBytes)
-        keptBytes = now
+        let share = isOfCluster ? 0 : min(now + (unparsed?.count ?? 0), KeptMemory.modest)
+        let use = KeptMemory.Use(kept: now, share: share)
+        if use == memoryUse { return }
+        home.keeps(use, after: memoryUse)
+        memoryUse = use
     }
 
     /// Begins to receive. On the loop, once.
