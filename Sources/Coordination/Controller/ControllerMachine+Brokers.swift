@@ -15,6 +15,7 @@ extension ControllerMachine {
         do throws(Refusal) {
             try check(request)
             try checkSuccession(of: request, context)
+            try checkOrder(of: request)
         } catch {
             response.errorCode = error.code.rawValue
             return Decision(response)
@@ -116,13 +117,16 @@ extension ControllerMachine {
 
     /// Forgets a broker that does not come back. It leaves all in-sync sets but those in which it is
     /// alone, for only it has the records there.
+    ///
+    /// - Parameter forwarding: a target that is no longer registered is a success.
     package func unregisterBroker(
-        _ request: UnregisterBrokerRequest
+        _ request: UnregisterBrokerRequest, forwarding: Forwarding? = nil
     ) -> Decision<UnregisterBrokerResponse> {
         var response = UnregisterBrokerResponse()
         response.errorMessage = nil
         let id = BrokerID(request.brokerId)
         guard let broker = image.broker(id) else {
+            if forwarding?.targets["\(id)"] != nil { return Decision(response) }
             response.errorCode = ErrorCode.brokerIdNotRegistered.rawValue
             response.errorMessage = "Broker \(id) is not registered."
             return Decision(response)
@@ -198,6 +202,15 @@ extension ControllerMachine {
         else { return }
         throw Refusal(
             .duplicateBrokerRegistration, "Another process is broker \(id), and it is alive.")
+    }
+
+    /// Refuses a registration that was sent before its sender knew of the current one. It may come
+    /// late from a dead process, and would stop that one's successor. A live sender tries again.
+    private func checkOrder(of request: BrokerRegistrationRequest) throws(Refusal) {
+        guard let seen = request.seenEpoch, let existing = image.broker(BrokerID(request.brokerId)),
+            existing.incarnationID != request.incarnationId, existing.epoch > seen
+        else { return }
+        throw Refusal(.staleBrokerEpoch, "Broker \(existing.id) has registered since.")
     }
 
     private func checkDirectories(of request: BrokerRegistrationRequest) throws(Refusal) {

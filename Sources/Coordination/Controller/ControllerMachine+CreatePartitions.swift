@@ -3,8 +3,11 @@ package import ApusWireProtocol
 
 extension ControllerMachine {
     /// Adds partitions to topics, each for itself.
+    ///
+    /// - Parameter forwarding: a target that has grown to the requested count is a success.
     package func createPartitions(
-        _ request: CreatePartitionsRequest, _ context: DecisionContext
+        _ request: CreatePartitionsRequest, _ context: DecisionContext,
+        forwarding: Forwarding? = nil
     ) -> Decision<CreatePartitionsResponse> {
         let duplicates = repeated(in: request.topics.lazy.map(\.name))
         var answered: Set<String> = []
@@ -18,8 +21,11 @@ extension ControllerMachine {
                     throw Refusal(
                         .invalidRequest, "The topic name occurs more than once in the request.")
                 }
-                records += try partitionRecords(
-                    for: topic, room: Self.recordLimit - records.count, context)
+                let target = forwarding?.targets[topic.name].flatMap { image.topic($0) }
+                if target?.partitions.count != Int(topic.count) {
+                    records += try partitionRecords(
+                        for: topic, room: Self.recordLimit - records.count, context)
+                }
             } catch {
                 result.errorCode = error.code.rawValue
                 result.errorMessage = error.message

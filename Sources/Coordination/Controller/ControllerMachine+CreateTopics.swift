@@ -10,9 +10,12 @@ extension ControllerMachine {
     /// Topics made on first use come through here too. With `validateOnly` the answer is the same
     /// but for the topic ids, and there are no records.
     ///
-    /// - Parameter isOfBroker: only brokers may create the topics that they keep for themselves.
+    /// - Parameters:
+    ///   - isOfBroker: only brokers may create the topics that they keep for themselves.
+    ///   - forwarding: a topic that an earlier attempt created is reported as created.
     package func createTopics(
-        _ request: CreateTopicsRequest, _ context: DecisionContext, isOfBroker: Bool = false
+        _ request: CreateTopicsRequest, _ context: DecisionContext, isOfBroker: Bool = false,
+        forwarding: Forwarding? = nil
     ) -> Decision<CreateTopicsResponse> {
         var response = CreateTopicsResponse()
         var records: [MetadataRecord] = []
@@ -27,8 +30,15 @@ extension ControllerMachine {
                         .invalidRequest, "The topic name occurs more than once in the request.")
                 }
                 if let tooMany { throw tooMany }
+                if let existing = image.topic(named: topic.name),
+                    forwarding?.hasCreated(existing.id) == true
+                {
+                    response.topics.append(
+                        plan(of: existing).result(for: topic.name, hidingID: false))
+                    continue
+                }
                 try checkNewName(topic.name, planned, isOfBroker: isOfBroker)
-                let plan = try self.plan(topic, context)
+                let plan = try self.plan(topic, context, forwarding)
                 guard records.count + plan.records.count <= Self.topicRecordLimit else {
                     throw Refusal(
                         .policyViolation,
@@ -137,14 +147,25 @@ extension ControllerMachine {
         }
     }
 
+    /// The plan of a topic that exists, so it has no records.
+    private func plan(of topic: TopicImage) -> TopicPlan {
+        let overrides = image.configuration(of: ConfigResource(.topic, topic.name))
+        return TopicPlan(
+            id: topic.id, assignments: topic.partitions.map(\.replicas),
+            effectiveSettings: schema.effectiveTopicSettings(overrides: overrides, in: image),
+            records: [])
+    }
+
     private func plan(
-        _ topic: CreateTopicsRequest.CreatableTopic, _ context: DecisionContext
+        _ topic: CreateTopicsRequest.CreatableTopic, _ context: DecisionContext,
+        _ forwarding: Forwarding?
     ) throws(Refusal) -> TopicPlan {
         let overrides = try checkedSettings(of: topic)
         let assignments =
             topic.assignments.isEmpty
             ? try placement(of: topic, context) : try checkedAssignments(of: topic)
-        let id = TopicID.random(context.random)
+        let random = TopicID.random(context.random)
+        let id = forwarding?.topicID(from: random) ?? random
         var record = TopicRecord()
         record.name = topic.name
         record.topicId = id

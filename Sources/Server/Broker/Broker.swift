@@ -88,6 +88,7 @@ package final class Broker: Sendable {
         let bound = try network.bind(
             to: configuration.listeners, configuration, member.security,
             longestRequest: memory?.longestRequest ?? .max)
+        member.channel.attach(member.feed)
         member.start()
         let registration = Registration(
             configuration: configuration,

@@ -7,18 +7,23 @@ internal import ApusWireProtocol
 /// in another.
 ///
 /// Where there is none at the moment, or it cannot be reached, a request waits and tries again, for
-/// as long as it may. A request whose answer was lost may be carried out twice; the second
-/// answer then says what the first one did, as in Kafka.
+/// as long as it may. A request whose response was lost is sent again. A client's request carries a
+/// `Forwarding`, by which the controller gives it the result of the first attempt.
 ///
 /// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
 final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     private static let pauses: ClosedRange<Int64> = 10...1000
+    /// Between two checks whether the controller that owes a response has a successor.
+    private static let leaderCheckMilliseconds: Int64 = 100
 
     private let local: ControllerDriver
     private let quorum: QuorumDriver
     private let peers: QuorumPeers
+    /// The metadata of this node's broker; nil on a node that is only a controller.
+    private var feed: MetadataFeed?
     /// To the controller that was asked last.
     private var link: PeerLink?
+    private var leaderCheck: TimerToken?
 
     private var loop: any EventLoop { quorum.loop }
 
@@ -28,6 +33,9 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         self.peers = peers
     }
 
+    /// For a broker, before its first request: its requests say what its metadata shows.
+    func attach(_ feed: MetadataFeed) { loop.execute { self.feed = feed } }
+
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: ControllerRequest>(
         _ request: Request, from origin: RequestOrigin,
@@ -35,61 +43,80 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     ) {
         loop.execute { [self] in
             let deadline = loop.now.adding(milliseconds: request.limitMilliseconds)
-            attempt(
-                Attempt(request: request, origin: origin, deadline: deadline, answer: answer),
-                pause: Self.pauses.lowerBound)
+            var first = Attempt(
+                request: request, origin: origin, deadline: deadline, answer: answer)
+            if origin.isClient, let feed {
+                first.origin.forwarding = Forwarding(id: quorum.log.world.random.next())
+                first.targets = request.targets(in: feed.newest)
+            }
+            attempt(first, pause: Self.pauses.lowerBound)
         }
     }
 
     private struct Attempt<Request: ControllerRequest>: Sendable {
         let request: Request
-        let origin: RequestOrigin
+        var origin: RequestOrigin
         let deadline: MonotonicTime
         let answer: @Sendable (Result<Request.Response, Refusal>) -> Void
+        var targets: [String: UUID128] = [:]
+
+        /// The attempt after one that may have been carried out.
+        var repeated: Attempt {
+            var next = self
+            next.origin.forwarding?.targets = targets
+            return next
+        }
     }
 
     private func attempt<Request>(_ attempt: Attempt<Request>, pause: Int64) {
+        let request = feed.map { attempt.request.sent(knowing: $0.newest) } ?? attempt.request
+        let origin = attempt.origin
         let retry: @Sendable (Refusal) -> Void = { [self] refusal in
-            loop.execute { [self] in tryAgain(attempt, after: pause, refusal) }
+            loop.execute { [self] in tryAgain(attempt.repeated, after: pause, refusal) }
+        }
+        let succeed: @Sendable (Request.Response) -> Void = { response in
+            guard Request.isOutdated(response) else { return attempt.answer(.success(response)) }
+            retry(Refusal(.requestTimedOut, "this node's metadata is behind the controller's"))
         }
         if case .leader = quorum.machine.role {
             use(nil)
-            return local.call(attempt.request, from: attempt.origin) { result in
-                if case .failure(let refusal) = result, refusal.code == .notController {
-                    retry(refusal)
-                } else {
-                    attempt.answer(result)
+            return local.call(request, from: origin) { result in
+                switch result {
+                case .success(let response): succeed(response)
+                case .failure(let refusal) where refusal.code == .notController: retry(refusal)
+                case .failure: attempt.answer(result)
                 }
             }
         }
         guard let leader = quorum.machine.knownLeader, let link = peers.link(to: leader) else {
-            return retry(Refusal(.notController, "no active controller is known"))
+            let refusal = Refusal(.notController, "no active controller is known")
+            return tryAgain(attempt, after: pause, refusal)
         }
         use(link)
         // Not the limit that a client gives: its end would have the requests of others carried out twice.
         let time = Request.answerMilliseconds
-        let received: (Result<Request.Response, PeerFailure>) -> Void = { result in
+        let received: (Result<Request.Response, PeerFailure>) -> Void = { [self] result in
+            watchLeader()
             switch result {
             case .success(let response) where response.isOfNoController:
                 retry(Refusal(.notController, "node \(leader.id) is not the active controller"))
-            case .success(let response): attempt.answer(.success(response))
+            case .success(let response): succeed(response)
             case .failure(.unsupported(let reason)):
                 attempt.answer(.failure(Refusal(.unsupportedVersion, reason)))
             case .failure(let reason):
                 retry(Refusal(.requestTimedOut, "controller \(leader.id): \(reason)"))
             }
         }
-        if let client = attempt.origin.client {
-            link.call(
-                EnvelopeRequest(
-                    around: attempt.request, version: attempt.origin.version, of: client),
-                within: time
-            ) { result in
-                received(result.flatMap { $0.content(version: attempt.origin.version) })
+        if let client = origin.client {
+            let envelope = EnvelopeRequest(
+                around: request, version: origin.version, of: client, forwarding: origin.forwarding)
+            link.call(envelope, within: time) { result in
+                received(result.flatMap { $0.content(version: origin.version) })
             }
         } else {
-            link.call(attempt.request, within: time, received)
+            link.call(request, within: time, received)
         }
+        watchLeader()
     }
 
     /// Who waits for a controller that is silent, but not gone, asks its successor.
@@ -97,6 +124,28 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         let last = link
         link = next
         if let last, last !== next { last.close() }
+    }
+
+    /// Keeps a timer running for as long as requests wait on the link. There may be no further request
+    /// that would notice a new controller.
+    private func watchLeader() {
+        guard link?.isIdle == false else {
+            if let timer = leaderCheck.take() { loop.cancel(timer) }
+            return
+        }
+        if leaderCheck != nil { return }
+        let time = loop.now.adding(milliseconds: Self.leaderCheckMilliseconds)
+        leaderCheck = loop.schedule(at: time) { [weak self] in self?.checkLeader() }
+    }
+
+    private func checkLeader() {
+        leaderCheck = nil
+        if case .leader = quorum.machine.role {
+            use(nil)
+        } else if let next = quorum.machine.knownLeader.flatMap({ peers.link(to: $0) }) {
+            use(next)
+        }
+        watchLeader()
     }
 
     private func tryAgain<Request>(

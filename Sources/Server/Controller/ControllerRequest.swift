@@ -17,6 +17,12 @@ protocol ControllerRequest: GuardedRequest where Response: Sendable {
     func refused(_ refusal: Refusal) -> Response
     /// The broker that shows by this request, if it is answered so, that it lives.
     func livingBroker(_ response: Response) -> BrokerID?
+    /// What a client's request would change in this metadata; see `Forwarding.targets`.
+    func targets(in image: MetadataImage) -> [String: UUID128]
+    /// The request as a node with this metadata sends it. Called for each attempt.
+    func sent(knowing image: MetadataImage) -> Self
+    /// Whether the controller wants the request again, from newer metadata.
+    static func isOutdated(_ response: Response) -> Bool
     /// How long the controller is looked for, in milliseconds.
     var limitMilliseconds: Int64 { get }
     /// How long a connection may owe the answer, in milliseconds. Then it ends, and all requests on it are sent again.
@@ -27,6 +33,9 @@ extension ControllerRequest {
     static var servedVersions: ClosedRange<Int16> { versions }
     static var firstThrottledVersion: Int16? { nil }
     func livingBroker(_: Response) -> BrokerID? { nil }
+    func targets(in _: MetadataImage) -> [String: UUID128] { [:] }
+    func sent(knowing _: MetadataImage) -> Self { self }
+    static func isOutdated(_: Response) -> Bool { false }
     var limitMilliseconds: Int64 { 60_000 }
     static var answerMilliseconds: Int64 { 60_000 }
 }
@@ -37,6 +46,8 @@ struct RequestOrigin: Sendable {
     let version: Int16
     /// nil for a node of the cluster that asks on its own behalf.
     let client: Client?
+    /// Set where one of Apus' brokers forwards a client's request.
+    var forwarding: Forwarding?
 
     struct Client: Sendable {
         let principal: Principal

@@ -22,7 +22,8 @@ extension CreateTopicsRequest: ControllerRequest {
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<CreateTopicsResponse> {
-        machine.createTopics(self, context, isOfBroker: !origin.isClient)
+        machine.createTopics(
+            self, context, isOfBroker: !origin.isClient, forwarding: origin.forwarding)
     }
 
     func refused(_ refusal: Refusal) -> CreateTopicsResponse {

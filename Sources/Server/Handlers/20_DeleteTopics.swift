@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// DeleteTopics, versions 1 to 6: by name, or from 6 on by id too (KIP-516). The files are renamed
@@ -20,7 +21,18 @@ extension DeleteTopicsRequest: ControllerRequest {
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<DeleteTopicsResponse> {
-        machine.deleteTopics(self, version: origin.version)
+        machine.deleteTopics(self, version: origin.version, forwarding: origin.forwarding)
+    }
+
+    func targets(in image: MetadataImage) -> [String: UUID128] {
+        var targets: [String: UUID128] = [:]
+        for name in topicNames + topics.compactMap(\.name) {
+            targets[name] = image.topic(named: name)?.id
+        }
+        for topic in topics.compactMap({ image.topic($0.topicId) }) {
+            targets[topic.name] = topic.id
+        }
+        return targets
     }
 
     func refused(_ refusal: Refusal) -> DeleteTopicsResponse {

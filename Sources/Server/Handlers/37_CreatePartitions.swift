@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// CreatePartitions, versions 0 to 3: more partitions for a topic, never fewer; keys move with it.
@@ -19,7 +20,17 @@ extension CreatePartitionsRequest: ControllerRequest {
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<CreatePartitionsResponse> {
-        machine.createPartitions(self, context)
+        machine.createPartitions(self, context, forwarding: origin.forwarding)
+    }
+
+    func targets(in image: MetadataImage) -> [String: UUID128] {
+        var targets: [String: UUID128] = [:]
+        for asked in topics where !validateOnly {
+            guard let topic = image.topic(named: asked.name), topic.partitions.count < asked.count
+            else { continue }
+            targets[topic.name] = topic.id
+        }
+        return targets
     }
 
     func refused(_ refusal: Refusal) -> CreatePartitionsResponse {

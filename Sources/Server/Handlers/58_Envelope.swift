@@ -9,17 +9,22 @@ internal import ApusWireProtocol
 /// envelope says so and has no answer inside: the broker tries another node.
 ///
 /// The broker needs leave to act as a node. The request inside needs its own, in the name of the client.
+///
+/// A request that a broker sends again gets the first one's response; see `Forwarding`.
 struct EnvelopeHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 
     private typealias Open =
-        @Sendable (inout ByteReader, RequestHeader, RequestOrigin.Client, Call<EnvelopeResponse>)
-        throws(DecodeError) -> Void
+        @Sendable (
+            inout ByteReader, RequestHeader, RequestOrigin.Client, Forwarding?,
+            Call<EnvelopeResponse>, RecentResponses
+        ) throws(DecodeError) -> Void
     /// Takes nil where this node turns out not to lead.
     private typealias Reply<Request: RequestMessage> = @Sendable (Request.Response?) -> Void
 
     private let controller: ControllerDriver
     private let routes: [APIKey: Open]
+    private let recent = RecentResponses()
 
     init(controller: ControllerDriver, quorum: QuorumDriver, clusterID: String) {
         func quorumRoute<Request: QuorumMessage>(_: Request.Type) -> (APIKey, Open) {
@@ -73,7 +78,7 @@ struct EnvelopeHandler: RequestHandler {
         _: Request.Type, _ versions: ClosedRange<Int16>,
         _ serve: @escaping @Sendable (Request, RequestOrigin, @escaping Reply<Request>) -> Void
     ) -> (APIKey, Open) {
-        let open: Open = { (reader, header, client, call) throws(DecodeError) in
+        let open: Open = { (reader, header, client, forwarding, call, recent) throws(DecodeError) in
             let version = header.apiVersion
             guard versions.contains(version) else { return call.refuse(.unsupportedVersion) }
             var request = try Request(from: &reader, version: version)
@@ -84,14 +89,19 @@ struct EnvelopeHandler: RequestHandler {
                 head, from: client.address, at: call.connection.loop.now
             ) { request.restrict(to: $0) }
             switch verdict {
-            case .refused(let response): call.answer(response, to: header)
+            case .refused(let response): call.answer(call.envelope(around: response, to: header))
             case .closed: call.refuse(.clusterAuthorizationFailed)
             case nil, .allowed, .partly:
-                serve(request, RequestOrigin(version: version, client: client)) { response in
-                    guard var response else { return call.refuse(.notController) }
-                    if case .partly(let complete) = verdict { complete(&response) }
-                    call.answer(response, to: header)
+                let origin = RequestOrigin(version: version, client: client, forwarding: forwarding)
+                func decide(_ reply: @escaping RecentResponses.Reply) {
+                    serve(request, origin) { response in
+                        guard var response else { return reply(EnvelopeResponse(.notController)) }
+                        if case .partly(let complete) = verdict { complete(&response) }
+                        reply(call.envelope(around: response, to: header))
+                    }
                 }
+                guard let forwarding else { return decide { call.answer($0) } }
+                recent.respond(to: forwarding.id, { call.answer($0) }, serve: decide)
             }
         }
         return (Request.apiKey, open)
@@ -111,7 +121,7 @@ struct EnvelopeHandler: RequestHandler {
             else { return call.refuse(.invalidRequest) }
             try open(
                 &reader, header, .init(principal: principal, address: address, id: header.clientId),
-                call)
+                Forwarding(request.unknownTaggedFields), call, recent)
         } catch {
             call.refuse(.unsupportedVersion)
         }
@@ -119,21 +129,26 @@ struct EnvelopeHandler: RequestHandler {
 }
 
 extension Call<EnvelopeResponse> {
-    fileprivate func refuse(_ code: ErrorCode) {
-        var response = EnvelopeResponse()
-        response.errorCode = code.rawValue
-        answer(response)
-    }
+    fileprivate func refuse(_ code: ErrorCode) { answer(EnvelopeResponse(code)) }
 
-    fileprivate func answer(_ response: some ResponseMessage, to header: RequestHeader) {
+    fileprivate func envelope(
+        around response: some ResponseMessage, to header: RequestHeader
+    ) -> EnvelopeResponse {
         var writer = ByteWriter(limit: rules.maximumBytes)
         ResponseHeader(correlationId: header.correlationId).encode(
             into: &writer, apiKey: header.apiKey, apiVersion: header.apiVersion)
         response.encode(into: &writer, version: header.apiVersion)
-        if writer.isOverfull { return refuse(.unknownServerError) }
+        if writer.isOverfull { return EnvelopeResponse(.unknownServerError) }
         var envelope = EnvelopeResponse()
         envelope.responseData = writer.finish()
-        answer(envelope)
+        return envelope
+    }
+}
+
+extension EnvelopeResponse {
+    fileprivate init(_ code: ErrorCode) {
+        self.init()
+        errorCode = code.rawValue
     }
 }
 
@@ -148,9 +163,11 @@ extension EnvelopeRequest {
     }
 
     init<Request: RequestMessage>(
-        around request: Request, version: Int16, of client: RequestOrigin.Client
+        around request: Request, version: Int16, of client: RequestOrigin.Client,
+        forwarding: Forwarding? = nil
     ) {
         self.init()
+        if let forwarding { unknownTaggedFields = [forwarding.field] }
         var writer = ByteWriter()
         RequestHeader(
             apiKey: Request.apiKey, apiVersion: version, correlationId: 0, clientId: client.id

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// UnregisterBroker, version 0 (KIP-631): the cluster forgets a broker that does not come back. One that
@@ -15,8 +16,14 @@ struct UnregisterBrokerHandler: RequestHandler {
 
 extension UnregisterBrokerRequest: ControllerRequest {
     func decide(
-        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
-    ) -> Decision<UnregisterBrokerResponse> { machine.unregisterBroker(self) }
+        _ machine: ControllerMachine, _: DecisionContext, from origin: RequestOrigin
+    ) -> Decision<UnregisterBrokerResponse> {
+        machine.unregisterBroker(self, forwarding: origin.forwarding)
+    }
+
+    func targets(in image: MetadataImage) -> [String: UUID128] {
+        image.broker(BrokerID(brokerId)).map { ["\($0.id)": $0.incarnationID] } ?? [:]
+    }
 
     func refused(_ refusal: Refusal) -> UnregisterBrokerResponse {
         var response = UnregisterBrokerResponse()

@@ -39,6 +39,16 @@ extension BrokerRegistrationRequest: ControllerRequest {
     func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
     ) -> Decision<BrokerRegistrationResponse> { machine.registerBroker(self, context) }
+
+    func sent(knowing image: MetadataImage) -> Self {
+        var request = self
+        request.seenEpoch = image.broker(BrokerID(brokerId))?.epoch ?? BrokerEpoch.none
+        return request
+    }
+
+    static func isOutdated(_ response: BrokerRegistrationResponse) -> Bool {
+        response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
+    }
 }
 
 extension BrokerHeartbeatRequest: ControllerRequest {
