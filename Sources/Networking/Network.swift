@@ -137,12 +137,15 @@ package protocol ConnectionHandler: AnyObject {
 /// Makes the handler of a new connection, on the connection's loop, before the first frame.
 package typealias HandlerFactory = @Sendable (any Connection) -> any ConnectionHandler
 
-/// Has an address, and accepts connections there from `accept` on until it is closed.
+/// Has an address, and accepts connections there from `accept` on until it is closed. Until `listen` or
+/// `accept`, connections are refused.
 package protocol Listener: AnyObject, Sendable {
     var name: String { get }
     /// The address asked for, with the port in use (never 0).
     var endpoint: Endpoint { get }
-    /// Begins to accept; who connected before has waited. Once, from any thread.
+    /// From here on, clients that connect wait for `accept`. Idempotent, from any thread.
+    func listen()
+    /// Begins to accept. Once, from any thread.
     func accept(_ makeHandler: @escaping HandlerFactory)
     /// Stops accepting, from any thread; connections stay. Idempotent.
     func close()
@@ -185,6 +188,11 @@ extension Connection {
     package func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
         complete(slot, with: [.bytes(frame)])
     }
+}
+
+extension Listener {
+    /// For a listener without a backlog, which refuses connections until it accepts.
+    package func listen() {}
 }
 
 extension Network {

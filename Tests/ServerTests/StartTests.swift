@@ -130,6 +130,7 @@ private final class RefusingNetwork: Network, @unchecked Sendable {
     ) throws(NetworkError) -> any ApusNetworking.Listener {
         guard let first else {
             let listener = try inner.bind(to: endpoint, name: name, options: options)
+            listener.listen()
             first = listener.endpoint.port
             return listener
         }

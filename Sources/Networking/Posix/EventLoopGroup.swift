@@ -72,7 +72,7 @@ package final class EventLoopGroup: Network {
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
             descriptor: descriptor, loop: home, limits: limits,
-            isUnlimited: options.isUnlimited
+            isUnlimited: options.isUnlimited, backlog: options.backlog
         ) { [weak self] descriptor, peer, makeHandler in
             self?.adopt(descriptor, peer, name, options, makeHandler)
                 ?? System.close(descriptor)

@@ -1,11 +1,14 @@
 internal import ApusPrimitives
 internal import CApusPlatform
 internal import Glibc
+internal import Synchronization
 
 /// A listening socket on one loop. Connections within the limits are passed on; others are closed.
-/// Before `accept` the system keeps those that come, as many as its backlog holds.
+/// Before `listen` the system refuses connections. From then until `accept` it keeps as many as its
+/// backlog holds.
 ///
-/// `@unchecked Sendable`: variables are touched on `home`'s thread only; the rest is constant.
+/// `@unchecked Sendable`: variables are touched on `home`'s thread only; the rest is constant or
+/// behind a lock.
 final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private enum State {
         case bound
@@ -29,6 +32,8 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private let limits: ConnectionLimits
     private let isUnlimited: Bool
     private let accepted: @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
+    /// The backlog to listen with; nil once the socket listens or is closed.
+    private let pendingBacklog: Mutex<Int?>
     private var state = State.bound
     /// nil before `accept`.
     private var makeHandler: HandlerFactory?
@@ -36,11 +41,11 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private var held: [CInt: TimerToken] = [:]
 
     /// - Parameters:
-    ///   - descriptor: a listening, non-blocking socket, owned from here on.
+    ///   - descriptor: a bound, non-blocking socket, owned from here on.
     ///   - accepted: takes over a connected socket that is counted in `limits`.
     init(
         name: String, endpoint: Endpoint, descriptor: CInt, loop: EpollLoop,
-        limits: ConnectionLimits, isUnlimited: Bool,
+        limits: ConnectionLimits, isUnlimited: Bool, backlog: Int,
         accepted: @escaping @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
     ) {
         self.name = name
@@ -49,10 +54,11 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         home = loop
         self.limits = limits
         self.isUnlimited = isUnlimited
+        pendingBacklog = Mutex(backlog)
         self.accepted = accepted
     }
 
-    /// Opens a listening socket at the first of the endpoint's addresses that this machine has,
+    /// Binds a socket to the first of the endpoint's addresses that this machine has,
     /// IPv4 before IPv6 unless every address is meant.
     ///
     /// - Throws: `cannotListen` also where that address is taken: clients of this listener would not
@@ -94,7 +100,6 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         case .failed(let code): return .failure(RegistrationRefused(code: code))
         case .wouldBlock: return .failure(RegistrationRefused(code: EAGAIN))
         }
-        System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 1)
         if address.isIPv6 {
             System.setOption(descriptor, level: CInt(IPPROTO_IPV6), IPV6_V6ONLY, 0)
         }
@@ -105,13 +110,34 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
                 descriptor, level: SOL_SOCKET, SO_RCVBUF, options.connection.receiveBufferBytes)
         }
         var result = System.bind(descriptor, to: address)
-        if case .done = result { result = System.listen(descriptor, backlog: options.backlog) }
+        // Sockets with SO_REUSEADDR share a port until one listens. So it is only set while binding
+        // needs it, to get past the closed connections of an earlier process.
+        if case .failed(EADDRINUSE) = result {
+            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 1)
+            result = System.bind(descriptor, to: address)
+            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 0)
+        }
         guard case .failed(let code) = result else { return .success(descriptor) }
         System.close(descriptor)
         return .failure(RegistrationRefused(code: code))
     }
 
+    func listen() {
+        // Under the lock, so that the descriptor is not closed meanwhile.
+        pendingBacklog.withLock { pending in
+            guard let backlog = pending.take() else { return }
+            // Accepted sockets inherit it, which lets the next process bind the port.
+            System.setOption(descriptor, level: SOL_SOCKET, SO_REUSEADDR, 1)
+            guard case .failed(let code) = System.listen(descriptor, backlog: backlog) else {
+                return
+            }
+            home.log(.error, "cannot listen on \(endpoint): \(Self.reason(code, endpoint))")
+            home.execute { self.end() }
+        }
+    }
+
     func accept(_ makeHandler: @escaping HandlerFactory) {
+        listen()
         home.execute { self.start(makeHandler) }
     }
 
@@ -202,6 +228,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         case .closed: return
         }
         state = .closed
+        pendingBacklog.withLock { $0 = nil }
         System.close(descriptor)
     }
 

@@ -9,7 +9,8 @@ internal import Synchronization
 ///
 /// Starting: log directories claimed and opened (recovered where need be), this process' part in the
 /// metadata quorum begun, addresses taken, the broker registered with the controller, its partitions
-/// opened, then requests are answered. Clients that connect before that wait. Stopping is the way back.
+/// opened, then requests are answered. Connections are refused until the broker is registered, and wait
+/// from then on. Stopping is the way back.
 /// States are those of its parts; this type only puts them together and takes them apart.
 package final class Broker: Sendable {
     package let clusterID: String
@@ -88,6 +89,7 @@ package final class Broker: Sendable {
         let bound = try network.bind(
             to: configuration.listeners, configuration, member.security,
             longestRequest: memory?.longestRequest ?? .max)
+        Self.listen(on: bound, onceRegistered: configuration.nodeID, storage.incarnation, member)
         member.channel.attach(member.feed)
         member.start()
         let registration = Registration(
@@ -227,6 +229,18 @@ package final class Broker: Sendable {
 // MARK: The steps of the start
 
 extension Broker {
+    /// Opens the listeners when the metadata shows this process. That is before it is unfenced, so
+    /// whoever learns its address is not refused.
+    private static func listen(
+        on listeners: [any ApusNetworking.Listener], onceRegistered node: BrokerID,
+        _ incarnation: UUID128, _ member: MetadataMember
+    ) {
+        let listen = Once { for listener in listeners { listener.listen() } }
+        member.feed.follow { _, image in
+            if image.broker(node)?.incarnationID == incarnation { listen.run() }
+        }
+    }
+
     private static func register(
         _ registration: Registration, _ network: any Network
     ) throws(StartError) -> BrokerEpoch {
