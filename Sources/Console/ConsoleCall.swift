@@ -34,7 +34,8 @@ struct ConsoleCall: Sendable {
             inLane {
                 guard let response else {
                     let who = broker.map { "Broker \($0)" } ?? "The broker"
-                    throw HTTPRefusal(.unavailable, "\(who) did not answer. See whether it runs.")
+                    throw HTTPRefusal(
+                        .unavailable, "\(who) did not respond. Check that it is running.")
                 }
                 try step(response)
             }

@@ -36,7 +36,7 @@ final class ConsoleConnection: ConnectionHandler, @unchecked Sendable {
             guard parser.isAmidRequest, deadline == nil else { return }
             let time = connection.loop.now.adding(milliseconds: Self.requestMilliseconds)
             deadline = connection.loop.schedule(at: time) { [connection] in
-                connection.close("a request to the console came too slowly")
+                connection.close("a request to the console timed out")
             }
         case .refused(let refusal):
             send(Reply(refusal), to: nil, in: connection.reserveReply())

@@ -11,7 +11,7 @@ extension ConsoleSettings {
         let host = request.fields["host"]?.lowercased() ?? ""
         guard isOwn(host) else {
             throw HTTPRefusal(
-                .forbidden, "The console does not answer to this host name. Use its IP address.")
+                .forbidden, "The console does not accept this host name. Use its IP address.")
         }
         let origin = request.fields["origin"]
         if origin == nil, request.method != "POST" { return }

@@ -33,7 +33,7 @@ package enum PropertiesFile {
                 continue
             }
             if key.isEmpty {
-                problems.append("\(origin): no key stands before the separator")
+                problems.append("\(origin): the key before the separator is missing")
                 continue
             }
             properties.append(Property(key: key, value: value, origin: origin))

@@ -106,7 +106,7 @@ enum Apus {
         usage: apus COMMAND ...
 
         For a test
-          dev -- COMMAND                   runs a command with a broker of its own
+          dev -- COMMAND                   runs a command with a temporary broker
         Records, of Apus or of any Kafka
           produce TOPIC                    lines of standard input become records
           consume TOPIC...                 prints records, alone or in a group
@@ -114,20 +114,20 @@ enum Apus {
         Topics and their clients
           topic list|create|describe|alter|delete|delete-records
           group list|describe|reset-offsets|delete
-          transaction list|describe|abort  who has one open, where it hangs
+          transaction list|describe|abort  open and hanging transactions
           config get|set|unset             settings of topics, brokers and groups
         Nodes
           cluster                          is it healthy?
-          broker list|unregister           addresses, partitions, who is fenced
+          broker list|unregister           addresses, partitions, fenced brokers
           partition reassign|reassignments|elect
-          quorum status|add|remove         controllers: who leads, lags and votes
+          quorum status|add|remove         controllers: leader, voters and lag
           feature list|upgrade|downgrade   metadata.version and others
         Access
-          user list|set|delete             who may log in by SCRAM
-          acl list|add|remove              who may do what
-          quota list|set|unset             and how much
+          user list|set|delete             SCRAM credentials
+          acl list|add|remove              access control lists
+          quota list|set|unset             client quotas
         Files
-          log dump|verify|stat PATH...     looks into log directories
+          log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.
 

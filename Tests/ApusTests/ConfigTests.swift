@@ -31,7 +31,8 @@ internal import Testing
         let broker = try TestBroker()
         _ = await apus("topic", "create", "t", at: broker.address)
         for (line, code, answer) in [
-            ("get", .usage, "whose?"), ("get --topic t --broker 1", .usage, "whose?"),
+            ("get", .usage, "use one of --topic"),
+            ("get --topic t --broker 1", .usage, "use one of --topic"),
             ("set --topic t retention.ms", .usage, "NAME=VALUE"),
             ("get --topic t retention", .failed, "did you mean retention.ms?"),
             ("set --topic t retention=1", .failed, "did you mean retention.ms?"),

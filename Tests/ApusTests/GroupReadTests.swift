@@ -136,7 +136,7 @@ internal import Testing
         let missing = await apus("consume", "u", "--group=g", at: broker.address)
         #expect(missing.code == .failed && missing.errors.contains("topic \"u\" does not exist"))
         for (option, reason) in [
-            ("--from=7", "reset-offsets"), ("--partition=0", "does not go with --partition"),
+            ("--from=7", "reset-offsets"), ("--partition=0", "cannot be combined with --partition"),
         ] {
             let refused = await apus("consume", "t", "--group=g", option, at: broker.address)
             #expect(refused.code == .usage && refused.errors.contains(reason))

@@ -109,7 +109,7 @@ internal import Testing
             try await commit("g", [partition("t", 0): Offset(3), partition("t", 1): Offset(10)])
             let plan = """
                 TOPIC  PARTITION  CURRENT  NEW  CHANGE  NOTE
-                t              0        3    0      -3  the first there is
+                t              0        3    0      -3  the earliest offset
                 t              1       10    5      -5
 
                 """
@@ -126,7 +126,7 @@ internal import Testing
                 "group", "reset-offsets", "g", "--all-topics", "--shift-by=-5", "--execute",
                 at: address)
             #expect(done.code == .success)
-            #expect(done.output == plan + "done: group g goes on from there\n")
+            #expect(done.output == plan + "done: group g will continue from these offsets\n")
             let moved = try await Admin(cluster).committedOffsets(of: "g")
             #expect(moved[partition("t", 0)]?.offset == Offset(0))
             #expect(moved[partition("t", 1)]?.offset == Offset(5))
@@ -266,7 +266,7 @@ internal import Testing
         #expect(reset(.ago(1), found: 9).new == Offset(9))
         let shifted = reset(.shift(1), committed: nil)
         #expect(shifted.new == nil && shifted.note != nil)
-        #expect(reset(.ago(1)).note == "no record that late: the end")
+        #expect(reset(.ago(1)).note == "no record after that time: the end")
     }
 
     @Test("a place that could not be looked up is no place after the end: the plan fails")

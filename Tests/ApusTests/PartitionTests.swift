@@ -143,7 +143,9 @@ internal import Testing
             {"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[7],"log_dirs":["any"]}]}
             """
         let options = ["partition", "reassign", "--file", place.path + "/plan.json"]
-        for (replicas, answer) in [("7", "broker 7 is not registered"), ("1,1", "there twice")] {
+        for (replicas, answer) in [
+            ("7", "broker 7 is not registered"), ("1,1", "list a broker twice"),
+        ] {
             try place.write(
                 Bytes(text.replacing("[7]", with: "[\(replicas)]")), to: "plan.json")
             let refused = await apus(options, at: broker.address)

@@ -86,7 +86,7 @@ internal import Testing
             #expect(outcome.code == .failed, "\(arguments)")
             #expect(
                 outcome.errors
-                    == "apus: topic \"no\" does not exist; apus topic list shows which there are\n")
+                    == "apus: topic \"no\" does not exist; apus topic list shows all topics\n")
         }
         let fewer = await apus("topic", "alter", "t", "--partitions=1", at: broker.address)
         #expect(fewer.code == .failed && fewer.errors.contains("INVALID_PARTITIONS"))

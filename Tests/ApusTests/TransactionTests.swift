@@ -82,7 +82,7 @@ internal import Testing
         )
         #expect(
             await apus("group", "describe", "g", at: address).lines.last
-                == "t-0: an open transaction holds consumers of committed records at 0")
+                == "t-0: an open transaction blocks read_committed consumers at 0")
 
         let planned = await apus("transaction", "abort", "a", at: address)
         #expect(planned.output.contains("would be aborted"))

@@ -145,7 +145,7 @@ struct ClusterTests {
         }
         let error = try await failure(broker.endpoint) { try await Admin($0).delete(topic: "t") }
         #expect(!error.isUnreachable)
-        #expect("\(error)".contains("cannot do DeleteTopics"))
+        #expect("\(error)".contains("cannot handle DeleteTopics"))
     }
 
     @Test("each leader is asked for its own partitions, and a new leader after a move")

@@ -167,7 +167,7 @@ import Testing
         try file.write(Bytes("0\n1\nt 0 \(checkpoint)\n"), at: 0)
         let (directory, log) = try scene.reopen()
         #expect(try log.clean(at: scene.now)?.firstDirty == Offset(5))
-        #expect(scene.lines.contains("all counts as dirty"))
+        #expect(scene.lines.contains("the whole log counts as dirty"))
         try directory.close()
     }
 
@@ -291,7 +291,7 @@ import Testing
         let before = try scene.content(name)
         #expect(directory.cleanFilthiest(now: scene.now, resources)?.partition == partition(1))
         #expect(directory.cleanFilthiest(now: scene.now, resources) == nil)
-        #expect(scene.lines.contains("is not cleaned any more until the next start"))
+        #expect(scene.lines.contains("will not be cleaned until the next restart"))
         guard case .uncleanable(.corrupt(let path, let position, _)) = log.cleaningState else {
             Issue.record("\(log.cleaningState)")
             return
@@ -321,7 +321,7 @@ import Testing
         try log.rollByFilling(at: scene.now)
         let start = try log.logStartOffset
         #expect(try log.clean(at: scene.now)?.firstDirty == start)
-        #expect(!scene.lines.contains("all counts as dirty"))
+        #expect(!scene.lines.contains("the whole log counts as dirty"))
     }
 
     @Test("a segment without timestamps is as old as its originals after cleaning")

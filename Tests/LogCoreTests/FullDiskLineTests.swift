@@ -15,7 +15,9 @@ struct FullDiskLineTests {
         }
         refuse(200)
         #expect(scene.lines.count("is full") == 1)
-        #expect(scene.lines.contains("\(scene.path) is full") && scene.lines.contains("free space"))
+        #expect(
+            scene.lines.contains("\(scene.path) is full")
+                && scene.lines.contains("space: free some"))
         scene.clock.advance(by: 60_000)
         refuse(1)
         #expect(scene.lines.count("is full") == 2)

@@ -80,7 +80,7 @@ import Testing
             #expect(try log.values() == expected + ["new"])
             let isTorn = bounds[complete] != length
             #expect(directory.report.findings.isEmpty != isTorn)
-            if isTorn { #expect(scene.lines.contains("cut at \(bounds[complete])")) }
+            if isTorn { #expect(scene.lines.contains("truncated at \(bounds[complete])")) }
         }
     }
 

@@ -14,7 +14,7 @@ import Testing
         try honest.write(framed(content))
         #expect(try honest.readFrame().count == content.count)
         #expect(stalled.sawEnd())
-        #expect(fixture.log.lines.contains { $0.contains("others waited for the memory") })
+        #expect(fixture.log.lines.contains { $0.contains("others were waiting for the memory") })
     }
 
     @Test("a short request does not wait for the memory of long ones")
@@ -26,7 +26,7 @@ import Testing
         let honest = try fixture.connect()
         try honest.write(framed(pattern(500_000)))
         #expect(try honest.readFrame().count == 500_000)
-        #expect(!fixture.log.lines.contains { $0.contains("others waited") })
+        #expect(!fixture.log.lines.contains { $0.contains("others were waiting") })
     }
 
     @Test("who reads no answers is closed when memory is short, and nobody else")
@@ -50,6 +50,6 @@ import Testing
             try honest.write(framed([UInt8(number)]))
             #expect(try honest.readFrame() == [UInt8(number)])
         }
-        #expect(fixture.ends.reasons.allSatisfy { $0.contains("does not read its answers") })
+        #expect(fixture.ends.reasons.allSatisfy { $0.contains("does not read its responses") })
     }
 }

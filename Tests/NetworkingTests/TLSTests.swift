@@ -128,7 +128,7 @@ import Testing
         let stranger = try RawClient(port: pair.port)
         try stranger.write(framed([1, 2, 3]))
         #expect(stranger.sawEnd())
-        #expect(pair.log.lines.contains { $0.contains("no TLS with it") })
+        #expect(pair.log.lines.contains { $0.contains("TLS failed") })
         #expect(try pair.exchange([5]) == [5])
     }
 }

@@ -55,7 +55,7 @@ import Testing
     func wrong() throws {
         for user in ["user", "nobody"] {
             let error = try #require(throws: LoginRefused.self) { try login(user, "pen") }
-            #expect(error.description == "'\(user)' is unknown, or has another password")
+            #expect(error.description == "'\(user)' is unknown, or the password is wrong")
         }
         #expect(throws: LoginRefused.self) { try login("nobody", "pencil") }
     }

@@ -85,7 +85,7 @@ struct BrokerSettingsTests {
             ("broker.heartbeat.interval.ms", "5", "start"),
             ("log.cleaner.threads", "none", "is not a whole number"),
             ("log.cleaner.threads", "0", "1 to 64"),
-            ("max.connections.per.ip", "0", "lets nobody connect"),
+            ("max.connections.per.ip", "0", "blocks all connections"),
             ("max.connections.per.ip.overrides", "h", "address:count"),
             ("log.cleaner.dedupe.buffer.size", "1048575", "at least"),
             ("log.cleaner.threadz", "1", "did you mean log.cleaner.threads"),

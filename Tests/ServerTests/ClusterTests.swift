@@ -104,7 +104,8 @@ struct ClusterTests {
         let content = try files.readAll("\(metadata[0])/\(name)", limit: 1 << 20)
         try files.open("\(metadata[2])/\(name)", .replace).write(content, at: 0)
         try cluster.start([3])
-        #expect(cluster.log.all.contains { $0.contains("the metadata log goes on from snapshot") })
+        #expect(
+            cluster.log.all.contains { $0.contains("the metadata log continues from snapshot") })
         let back = try cluster.connect(to: 3)
         try eventually { try leaders(of: "new-4", back).count == 1 }
     }

@@ -141,7 +141,7 @@ struct CommandLineTests {
             ":1: no setting is called num.partitons; did you mean num.partitions?",
             ":2: log.segment.bytes=12 is not allowed: at least 1048576",
             ":3: delete.topic.enable=yes is neither true nor false",
-            ":4: zookeeper.connect cannot be had: there is no ZooKeeper here",
+            ":4: zookeeper.connect is not supported: there is no ZooKeeper here",
             ":5: retention.ms is a setting of topics; the broker's default for it is "
                 + "log.retention.ms",
             ":6: \\u needs four",
@@ -187,11 +187,11 @@ struct CommandLineTests {
     @Test(
         "the format step asks who votes first, and takes one answer that fits",
         arguments: [
-            ([], "say who votes first"), (["--standalone"], ""),
+            ([], "choose the initial voters"), (["--standalone"], ""),
             (["--no-initial-controllers"], ""),
-            (["--standalone", "--no-initial-controllers"], "exclude each other"),
+            (["--standalone", "--no-initial-controllers"], "cannot be combined"),
             (["--initial-controllers", "1@a:9093:\(directoryID),2@b:9093:\(directoryID)"], ""),
-            (["--initial-controllers", "2@b:9093:\(directoryID)"], "does not name node 1"),
+            (["--initial-controllers", "2@b:9093:\(directoryID)"], "does not name this node (1)"),
             (["--initial-controllers", "1@a:9093"], "not of the form ID@HOST:PORT:DIRECTORY-ID"),
             (["--standalone", "--override", "controller.quorum.voters=1@a:1"], "already"),
             (["--standalone", "--override", "process.roles=broker"], "is for controllers"),
@@ -211,7 +211,7 @@ struct CommandLineTests {
         }
         // Without --format nobody is asked.
         guard options.first?.hasPrefix("--") == true, problem == "" else { return }
-        #expect(failure(try parse(settings + options)).contains("goes with --format"))
+        #expect(failure(try parse(settings + options)).contains("requires --format"))
     }
 
     @Test("controllerd is a controller by itself, and takes no settings of a broker")

@@ -71,19 +71,19 @@ struct BrokerConfigurationTests {
         arguments: [
             (["listeners": "9092"], "is not of the form NAME://host:port"),
             (["listeners": "PLAINTEXT://h:65536"], "a number from 0 to 65535"),
-            (["listeners": "PLAINTEXT://::1:9092"], "an IPv6 address stands in brackets"),
-            (["listeners": ""], "listeners names none"),
+            (["listeners": "PLAINTEXT://::1:9092"], "an IPv6 address must be in brackets"),
+            (["listeners": ""], "listeners is empty"),
             (["listeners": "PLAINTEXT://a:1,PLAINTEXT://b:2"], "names PLAINTEXT twice"),
-            (["listeners": "SSL://a:1"], "speaks SSL and has no certificate"),
+            (["listeners": "SSL://a:1"], "uses SSL and has no certificate"),
             (["listeners": "INSIDE://a:1"], "add INSIDE:PLAINTEXT"),
             (["listeners": "PLAINTEXT://0.0.0.0:1"], "set advertised.listeners=PLAINTEXT://"),
-            (["advertised.listeners": "PLAINTEXT://0.0.0.0:1"], "nobody can connect to"),
-            (["advertised.listeners": "OTHER://a:1"], "OTHER, which is none of the listeners"),
-            (["inter.broker.listener.name": "X"], "is none of the listeners for brokers"),
-            (["process.roles": "controller"], "a controller by itself serves no clients"),
-            (["process.roles": "broker"], "a broker beside controllers has to know them"),
+            (["advertised.listeners": "PLAINTEXT://0.0.0.0:1"], "clients cannot connect to"),
+            (["advertised.listeners": "OTHER://a:1"], "OTHER, which is not in listeners"),
+            (["inter.broker.listener.name": "X"], "is not one of the broker listeners"),
+            (["process.roles": "controller"], "a standalone controller serves no clients"),
+            (["process.roles": "broker"], "a broker must know its controllers"),
             (["process.roles": "brokr"], "any of broker, controller"),
-            (["controller.quorum.voters": "2@a:1"], "does not name node 1, this one"),
+            (["controller.quorum.voters": "2@a:1"], "does not name this node (1)"),
             (["controller.quorum.voters": "1@a:1,2@b:1"], "cannot reach this one"),
             (["controller.quorum.voters": "a:1"], "not of the form id@host:port"),
             (["controller.quorum.bootstrap.servers": "a:1,b:1"], "cannot reach this one"),
@@ -92,16 +92,16 @@ struct BrokerConfigurationTests {
             (["node.id": "2147483648"], "is not a whole number"),
             (["log.dirs": "/a,/a"], "a directory twice"),
             (["log.dirs": "/a,/a/"], "a directory twice"),
-            (["log.dirs": "/a,,/b"], "an empty directory between its commas"),
+            (["log.dirs": "/a,,/b"], "log.dirs has an empty entry"),
             (["log.dirs": "/a,/b", "metadata.log.dir": "/c"], "is not one of log.dirs (/a,/b)"),
             (["log.retention.hours": "0"], "would delete everything"),
             (["queued.max.request.bytes": "5"], "one request might never fit"),
-            (["max.connections.per.ip": "0"], "lets nobody connect"),
+            (["max.connections.per.ip": "0"], "blocks all connections"),
             (["max.connections.per.ip.overrides": "h"], "not of the form address:count"),
             (["group.consumer.max.sizes": "5"], "did you mean group.consumer.max.size?"),
             (
                 ["listener.name.plaintexd.ssl.client.auth": "required"],
-                "is for none of the listeners"
+                "matches no listener"
             ),
             (["authorizer.class.name": "x.Y"], "is not allowed: one of"),
             (["compression.type": "brotli"], "one of uncompressed, zstd"),
@@ -222,7 +222,7 @@ struct TopicConfigurationTests {
             ("retention.ms", "-2", "at least -1"),
             ("segment.bytes", "1024", "at least 1048576"),
             ("cleanup.policy", "delete,burn", "any of compact, delete"),
-            ("remote.storage.enable", "true", "tiered storage is not offered"),
+            ("remote.storage.enable", "true", "there is no tiered storage"),
             ("min.insync.replicas", "many", "is not a whole number"),
         ])
     func validation(name: String, value: String, reason: String) {
@@ -259,12 +259,13 @@ struct TopicConfigurationTests {
     func readOnly() {
         #expect(ConfigurationRules.validateBroker("log.retention.ms", "5") == nil)
         #expect(
-            ConfigurationRules.validateBroker("listeners", "X://a:1")?.contains("at start only")
+            ConfigurationRules.validateBroker("listeners", "X://a:1")?.contains("only at startup")
                 == true)
         // Kafka changes the first and not the second; neither has an effect here.
         #expect(ConfigurationRules.validateBroker("num.io.threads", "1") == nil)
         #expect(
-            ConfigurationRules.validateBroker("request.timeout.ms", "1")?.contains("at start only")
+            ConfigurationRules.validateBroker("request.timeout.ms", "1")?.contains(
+                "only at startup")
                 == true)
         #expect(
             ConfigurationRules.validateBroker("num.partition", "1")?

@@ -148,7 +148,9 @@ struct EmbeddedDirectoryTests {
         try delete("orders", try fixture.connect())
         try fixture.restart { _ in try files.rename(kept, to: "\(directory)/orders-1") }
         #expect(try topics(fixture.connect()) == ["prices"])
-        #expect(fixture.log.all.contains { $0.contains("orders-1 goes: its topic was deleted") })
+        #expect(
+            fixture.log.all.contains { $0.contains("deleting log orders-1: its topic was deleted") }
+        )
     }
 
     @Test("a topic that the program deleted and made anew is served, with its records")

@@ -83,7 +83,7 @@ struct GroupSettingsTests {
             ("consumer.heartbeat.interval", "6000", "did you mean consumer.heartbeat.interval.ms"),
             ("share.session.timeout.ms", "45000", "share groups"),
             ("streams.num.standby.replicas", "1", "streams groups"),
-            ("retention.ms", "1", "is no group setting"),
+            ("retention.ms", "1", "is not a group setting"),
         ])
     func refusals(name: String, value: String, reason: String) throws {
         let fixture = try BrokerFixture()

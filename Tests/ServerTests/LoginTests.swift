@@ -23,7 +23,7 @@ import Testing
         let client = try fixture.connect()
         let answer = try client.login(PlainLogin(user: user, password: Secret(password)))
         #expect(answer.errorCode == ErrorCode.saslAuthenticationFailed.rawValue)
-        #expect(answer.errorMessage == "Authentication failed: the credentials were refused.")
+        #expect(answer.errorMessage == "Authentication failed: invalid credentials.")
         #expect(client.isClosedByPeer())
     }
 

@@ -69,7 +69,7 @@ struct ReplicaRepairTests {
             try cluster.content(of: "t", on: leader) == sound
                 && cluster.content(of: "t", on: follower) == sound
         }
-        try eventually { cluster.log.all.contains { $0.contains("written anew from broker") } }
+        try eventually { cluster.log.all.contains { $0.contains("were repaired from broker") } }
         #expect(try cluster.connect(to: leader).allValues("t") == Self.values)
     }
 
@@ -126,7 +126,7 @@ struct ReplicaRepairTests {
         try eventually { try client.partitions(of: "t")[0].isrNodes.count == 3 }
         #expect(
             try cluster.content(of: "t", on: follower) == cluster.content(of: "t", on: leader))
-        #expect(cluster.log.all.contains { $0.contains("begins anew, to be filled") })
+        #expect(cluster.log.all.contains { $0.contains("is recreated from its leader") })
     }
 
     @Test("damage on the only replica is said once, counted, and left as it is")

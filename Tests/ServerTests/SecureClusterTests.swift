@@ -113,9 +113,9 @@ import Testing
         arguments: [
             ("sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "mutual TLS, or PLAIN over TLS"),
             ("sasl.mechanism.inter.broker.protocol=PLAIN", "is not among"),
-            ("sasl.scram.initial.password=", "belong together"),
-            ("listener.name.clients.sasl.enabled.mechanisms=OAUTHBEARER", "signed tokens only"),
-            ("principal.builder.class=com.example.Builder", "cannot be had"),
+            ("sasl.scram.initial.password=", "must be set together"),
+            ("listener.name.clients.sasl.enabled.mechanisms=OAUTHBEARER", "only signed tokens"),
+            ("principal.builder.class=com.example.Builder", "is not supported"),
         ])
     func refusedSettings(setting: String, sentence: String) {
         #expect(

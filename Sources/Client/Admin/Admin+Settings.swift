@@ -116,7 +116,7 @@ extension Admin {
         if case .topic(let name) = owner { return try check(name, answer) }
         guard let answer else {
             throw ClientError.refused(
-                .unknownServerError, "\(owner)", reason: "the answer left it out")
+                .unknownServerError, "\(owner)", reason: "missing from the response")
         }
         if let error = ClientError(answer.code, "\(owner)", reason: answer.reason) { throw error }
     }

@@ -96,7 +96,7 @@ extension Admin {
     static func check(_ topic: String, _ answer: (code: Int16, reason: String?)?) throws {
         guard let answer else {
             throw ClientError.refused(
-                .unknownServerError, "topic \"\(topic)\"", reason: "the answer left it out")
+                .unknownServerError, "topic \"\(topic)\"", reason: "missing from the response")
         }
         if let error = ClientError(topic: topic, answer.code, reason: answer.reason) {
             throw error

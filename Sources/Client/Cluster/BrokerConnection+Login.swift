@@ -43,12 +43,12 @@ extension BrokerConnection {
         let response = knows(.saslHandshake) ? try await call(request, by: deadline) : nil
         if response?.errorCode == 0 { return }
         let reason = response?.offered.map {
-            "it does not take \(mechanism); set sasl.mechanism to \($0)"
+            "it does not support \(mechanism); set sasl.mechanism to \($0)"
         }
         throw ClientError.loginFailed(
             address: address,
             reason: reason
-                ?? "this listener has no logins; set security.protocol to SSL or PLAINTEXT")
+                ?? "this listener does not use SASL; set security.protocol to SSL or PLAINTEXT")
     }
 
     /// Throws if the listener wants a login. Only such a listener names its mechanisms.

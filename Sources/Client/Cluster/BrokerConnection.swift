@@ -101,14 +101,14 @@ struct BrokerConnection: Sendable {
         let name = Request.apiKey.name
         guard let theirs = versions[Request.apiKey] else {
             throw ClientError.unsupported(
-                request: name, address: address, reason: "it does not have this API")
+                request: name, address: address, reason: "it does not support this API")
         }
         let ours = Request.versions
         let version = min(theirs.upperBound, ours.upperBound, limit)
         guard version >= max(theirs.lowerBound, ours.lowerBound) else {
             throw ClientError.unsupported(
                 request: name, address: address,
-                reason: "it has versions \(theirs), and this client \(ours)"
+                reason: "it supports versions \(theirs), and this client \(ours)"
                     + (limit == .max ? "" : " up to \(limit)"))
         }
         return version

@@ -102,8 +102,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
             "no server answers: \(reasons.joined(separator: "; ")); "
                 + "is the broker running, and is this its address?"
         case .noServer(let reasons, wasReached: true):
-            "no server answers any more: \(reasons.joined(separator: "; ")); "
-                + "it was tried again until the time was up: is the broker being restarted?"
+            "no server answers any more: \(reasons.joined(separator: "; ")); retries timed "
+                + "out: is the broker restarting?"
         case .unreachable(let broker, let address, let reason, wasReached: false):
             "broker \(broker) cannot be reached at \(address), the address it advertises: "
                 + "\(reason); is it down? If it runs, set its advertised.listeners to an address that "
@@ -116,11 +116,11 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .timedOut(let request, let address, let milliseconds):
             "\(address) did not answer \(request) within \(milliseconds) ms"
         case .noTimeLeft(let request, let address):
-            "no time was left to send \(request) to \(address); allow for more"
+            "timed out before \(request) could be sent to \(address); raise the timeout"
         case .unsupported(let request, let address, let reason):
-            "\(address) cannot do \(request): \(reason)"
+            "\(address) cannot handle \(request): \(reason)"
         case .malformed(let request, let address, let error):
-            "the answer of \(address) to \(request) cannot be read: \(error)"
+            "the response from \(address) to \(request) cannot be read: \(error)"
         case .loginFailed(let address, let reason): "cannot log in at \(address): \(reason)"
         case .refused(let refusal): refusal.description
         case .missing(let what): "\(what) does not exist"
@@ -132,7 +132,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
 extension ClientError.Refusal: CustomStringConvertible {
     package var description: String {
         let name = errorCode?.name ?? "error \(code)"
-        var text = reason ?? errorCode?.message ?? "an error this client has no words for"
+        var text = reason ?? errorCode?.message ?? "an error code that this client does not know"
         while text.hasSuffix(".") { text.removeLast() }
         return "\(subject): \(text) (\(name))"
     }

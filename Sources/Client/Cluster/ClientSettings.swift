@@ -90,7 +90,7 @@ private struct ClientSettings {
         }
         guard !values.keys.contains(where: Self.isAboutSecurity) else {
             throw ClientError.invalid(
-                "it has settings of TLS or logins; set security.protocol, for example to SASL_SSL")
+                "it has TLS or SASL settings; set security.protocol, for example to SASL_SSL")
         }
         return "PLAINTEXT"
     }

@@ -112,7 +112,7 @@ extension Cluster {
     }
 
     private static func unanswered(_ key: some Any) -> ClientError {
-        .refused(.unknownServerError, "\(key)", reason: "the answer left it out")
+        .refused(.unknownServerError, "\(key)", reason: "missing from the response")
     }
 }
 

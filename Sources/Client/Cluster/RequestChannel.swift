@@ -227,7 +227,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         answered.store(true, ordering: .relaxed)
         guard frame.count >= 4, let request = endWaiting(frame.load(at: 0, as: Int32.self))
         else {
-            return end("it sent an answer that nobody waits for")
+            return end("it sent an unexpected response")
         }
         defer { endIfRetired() }
         if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
@@ -249,7 +249,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         guard case .open(let connection) = state else { return }
         let advice =
             usesTLS ? "security.protocol asks for TLS" : "for a TLS listener, set security.protocol"
-        let hint = ", before the first answer (\(advice))"
+        let hint = ", before the first response (\(advice))"
         state = .closed(answered.load(ordering: .relaxed) ? reason : reason + hint)
         closed.store(true, ordering: .releasing)
         connection.close(reason)

@@ -45,9 +45,9 @@ package struct ConsumedRecords: Sendable {
         }
         if next <= position, !bytes.isEmpty {
             throw ClientError.invalid(
-                "\(bytes.count) bytes came for partition \(partition) from offset \(position) on, "
-                    + "and no whole batch that reaches it: reading cannot go on there; look at the "
-                    + "leader's log (apus log verify), or read on from after it")
+                "the \(bytes.count) bytes fetched from partition \(partition) at offset "
+                    + "\(position) contain no complete batch for that offset; check the leader's "
+                    + "log (apus log verify), or continue from a later offset")
         }
         nextOffset = next
     }

@@ -67,7 +67,7 @@ actor ProducerIdentitySource {
         request.transactionTimeoutMs = .max
         let connection = try await cluster.anyConnection(by: deadline)
         let response = try await connection.call(request, by: deadline)
-        if let error = ClientError(response.errorCode, "a producer's id") { throw error }
+        if let error = ClientError(response.errorCode, "a producer id") { throw error }
         return ProducerIdentity(
             id: ProducerID(response.producerId), epoch: ProducerEpoch(response.producerEpoch))
     }

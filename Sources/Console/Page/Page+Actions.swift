@@ -79,7 +79,7 @@ extension Page {
             'Add',
             [
               field('Partitions in all', 'count', { ...positive, required: true }),
-              note('Keys may go to other partitions from then on. This cannot be undone.'),
+              note('Keys may then map to different partitions. This cannot be undone.'),
             ],
             v => apus('topic', 'alter', name, '--partitions', v.count),
             async v => {
@@ -185,7 +185,7 @@ extension Page {
           const target = destination(to);
           if (!target)
             throw Error(
-              'Give earliest, latest, an offset, a shift with its sign, or a time in UTC.',
+              'Enter earliest, latest, an offset, a signed shift, or a time in UTC.',
             );
           const group = await loadGroup(name);
           if (group.state !== 'Empty')

@@ -13,7 +13,7 @@ extension Page {
           try {
             const headers = { 'Apus-Session': localStorage.session ?? '' };
             const response = await fetch(path, { method: 'POST', headers, body }).catch(() => {
-              throw Error('The broker does not answer. See whether it runs.');
+              throw Error('The broker does not respond. Check that it is running.');
             });
             if (response.status === 401 && localStorage.session) forgetSession();
             if (!response.ok) throw Error(await response.text());

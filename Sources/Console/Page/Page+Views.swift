@@ -191,7 +191,7 @@ extension Page {
               table(
                 all.slice(0, 50),
                 { 'Needs care.tight': c => c[0], Where: c => c[1] },
-                el('span.good', 'Nothing found that needs care.'),
+                el('span.good', 'No problems found.'),
               ),
               all.length > 50 && note(`And ${count(all.length - 50)} more.`),
               facts({

@@ -19,7 +19,8 @@ extension ControllerMachine {
                 let rule = try AccessRule(creation)
                 guard records.count < Self.recordLimit else {
                     throw Refusal(
-                        .policyViolation, "\(Self.recordLimit) rules are the most at once.")
+                        .policyViolation, "One request can create at most \(Self.recordLimit) ACLs."
+                    )
                 }
                 if loaded[rule.pattern, default: []].insert(rule.principal).inserted {
                     known.formUnion(image.accessRules.rules(of: rule.principal, for: rule.pattern))
@@ -47,7 +48,8 @@ extension ControllerMachine {
                 guard work < Self.filterWorkLimit else {
                     throw Refusal(
                         .policyViolation,
-                        "The filters before this one searched too many rules. Send it again.")
+                        "Earlier filters in this request searched too many ACLs. Send this one again."
+                    )
                 }
                 let found = image.accessRules.matching(try AccessRuleFilter(asked), work: &work)
                     .filter { !taken.contains($0.id) }
@@ -77,20 +79,20 @@ extension AccessRule {
     fileprivate init(_ creation: CreateAclsRequest.AclCreation) throws(Refusal) {
         func refused(_ what: String) -> Refusal { Refusal(.invalidRequest, what) }
         guard let type = AccessResourceType(rawValue: creation.resourceType) else {
-            throw refused("There are no resources of type \(creation.resourceType).")
+            throw refused("Unknown resource type \(creation.resourceType).")
         }
         guard let kind = AccessPattern.Kind(rawValue: creation.resourcePatternType) else {
-            throw refused("A rule's pattern is literal (3) or prefixed (4).")
+            throw refused("The pattern type must be literal (3) or prefixed (4).")
         }
         let name = creation.resourceName
         guard !name.isEmpty, name.utf8.count <= MetadataLogCodec.stringLimit else {
-            throw refused("A rule needs the name of a resource.")
+            throw refused("The resource name must not be empty.")
         }
         if type == .topic, name != AccessPattern.wildcard, TopicName.problem(with: name) != nil {
-            throw refused("No topic can be called '\(name)'.")
+            throw refused("'\(name)' is not a valid topic name.")
         }
         if type == .cluster, kind != .literal || name != AccessResource.clusterName {
-            throw refused("The cluster's name in rules is \(AccessResource.clusterName).")
+            throw refused("The cluster resource must be named \(AccessResource.clusterName).")
         }
         guard let principal = Principal(creation.principal),
             creation.principal.utf8.count <= MetadataLogCodec.stringLimit
@@ -104,10 +106,10 @@ extension AccessRule {
                 "A host is a numeric address, a range like 10.0.0.0/8, or *; not '\(host)'.")
         }
         guard let operation = AccessOperation(rawValue: creation.operation) else {
-            throw refused("There is no operation \(creation.operation).")
+            throw refused("Unknown operation \(creation.operation).")
         }
         guard let permission = Permission(rawValue: creation.permissionType) else {
-            throw refused("A rule allows (3) or denies (2).")
+            throw refused("The permission type must be allow (3) or deny (2).")
         }
         self.init(
             pattern: AccessPattern(type: type, kind: kind, name: name), principal: principal,
@@ -140,11 +142,11 @@ package struct AccessRuleFilter: Sendable {
         ) throws(Refusal) -> Value? {
             if number == 1 { return nil }
             guard let value = Value(rawValue: number) else {
-                throw Refusal(.invalidRequest, "There is no \(what) \(number).")
+                throw Refusal(.invalidRequest, "Unknown \(what) \(number).")
             }
             return value
         }
-        self.type = try read(type, "type of resource")
+        self.type = try read(type, "resource type")
         self.operation = try read(operation, "operation")
         self.permission = try read(permission, "permission")
         switch pattern {
@@ -152,7 +154,7 @@ package struct AccessRuleFilter: Sendable {
         case 2: self.pattern = .match
         default:
             guard let kind = AccessPattern.Kind(rawValue: pattern) else {
-                throw Refusal(.invalidRequest, "There is no type of pattern \(pattern).")
+                throw Refusal(.invalidRequest, "Unknown pattern type \(pattern).")
             }
             self.pattern = .exactly(kind)
         }

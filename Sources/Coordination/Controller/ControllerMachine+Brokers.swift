@@ -147,7 +147,7 @@ extension ControllerMachine {
         guard broker.epoch == epoch else {
             throw Refusal(
                 .staleBrokerEpoch,
-                "Broker \(id) has epoch \(broker.epoch); \(epoch) is of an earlier life.")
+                "Broker \(id) has epoch \(broker.epoch); epoch \(epoch) is stale.")
         }
         return broker
     }
@@ -156,10 +156,11 @@ extension ControllerMachine {
         guard request.clusterId == image.clusterID else {
             throw Refusal(
                 .inconsistentClusterId,
-                "The broker is of cluster '\(request.clusterId)', this is '\(image.clusterID)'.")
+                "The broker belongs to cluster '\(request.clusterId)', but this is cluster '\(image.clusterID)'."
+            )
         }
         guard request.brokerId >= 0, !request.isMigratingZkBroker else {
-            throw Refusal(.invalidRegistration, "Not a broker that can register here.")
+            throw Refusal(.invalidRegistration, "Invalid broker registration.")
         }
         let texts =
             [request.rack ?? ""] + request.listeners.flatMap { [$0.name, $0.host] }
@@ -201,7 +202,7 @@ extension ControllerMachine {
             !existing.directories.contains(where: request.logDirs.contains)
         else { return }
         throw Refusal(
-            .duplicateBrokerRegistration, "Another process is broker \(id), and it is alive.")
+            .duplicateBrokerRegistration, "Another running process is registered as broker \(id).")
     }
 
     /// Refuses a registration that was sent before its sender knew of the current one. It may come
@@ -219,7 +220,7 @@ extension ControllerMachine {
         else {
             throw Refusal(
                 .invalidRegistration,
-                "A broker names its log directories, each once, by ids that are not reserved.")
+                "Log directory ids must be present, unique and not reserved.")
         }
         let directories = Set(request.logDirs)
         for broker in image.brokers.values where broker.id.rawValue != request.brokerId {

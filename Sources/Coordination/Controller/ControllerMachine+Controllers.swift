@@ -38,14 +38,15 @@ extension ControllerMachine {
         guard image.metadataVersion.hasControllers else {
             throw Refusal(
                 .unsupportedVersion,
-                "Controllers register from metadata.version \(MetadataVersion.withControllers) on; "
-                    + "the cluster is at \(image.metadataVersion).")
+                "Controller registration needs metadata.version "
+                    + "\(MetadataVersion.withControllers); the cluster is at "
+                    + "\(image.metadataVersion).")
         }
         let texts = request.listeners.flatMap { [$0.name, $0.host] } + request.features.map(\.name)
         guard request.controllerId >= 0,
             texts.allSatisfy({ $0.utf8.count <= MetadataLogCodec.stringLimit })
         else {
-            throw Refusal(.invalidRequest, "Not a controller that can register.")
+            throw Refusal(.invalidRequest, "Invalid controller registration.")
         }
     }
 }

@@ -46,8 +46,8 @@ extension ControllerMachine {
         if TopicName.isInternal(topic.name) {
             throw Refusal(
                 .invalidRequest,
-                "'\(topic.name)' is an internal topic: with more partitions, groups and transactional "
-                    + "ids would be looked for where they are not.")
+                "'\(topic.name)' is an internal topic: adding partitions would map groups "
+                    + "and transactional ids to the wrong ones.")
         }
         let existing = topic.partitions.count
         let added = Int(request.count) - existing
@@ -55,7 +55,7 @@ extension ControllerMachine {
             throw Refusal(
                 .invalidPartitions,
                 added == 0
-                    ? "The topic has \(existing) partitions already."
+                    ? "The topic already has \(existing) partitions."
                     : "The topic has \(existing) partitions; \(request.count) would be fewer, and "
                         + "partitions cannot be removed.")
         }
@@ -68,7 +68,7 @@ extension ControllerMachine {
         guard added <= room else {
             throw Refusal(
                 .policyViolation,
-                "\(Self.recordLimit) is the most partitions to add in one request.")
+                "One request can add at most \(Self.recordLimit) partitions.")
         }
         // Not those that a reassignment is about to take away.
         let factor =

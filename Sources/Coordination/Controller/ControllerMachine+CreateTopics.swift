@@ -42,8 +42,8 @@ extension ControllerMachine {
                 guard records.count + plan.records.count <= Self.topicRecordLimit else {
                     throw Refusal(
                         .policyViolation,
-                        "The topics of one request may lead to \(Self.topicRecordLimit) records "
-                            + "in all; create them in several requests.")
+                        "One request can generate at most \(Self.topicRecordLimit) "
+                            + "metadata records; create the topics in several requests.")
                 }
                 records += plan.records
                 planned.add(topic.name)
@@ -77,7 +77,7 @@ extension ControllerMachine {
         }
         if name == TopicName.clusterMetadata {
             throw Refusal(
-                .invalidRequest, "'\(name)' is the log of the metadata itself and no topic.")
+                .invalidRequest, "'\(name)' is reserved for the metadata log.")
         }
         if TopicName.isInternal(name), !isOfBroker {
             throw Refusal(
@@ -113,8 +113,8 @@ extension ControllerMachine {
         if total <= Self.recordLimit { return nil }
         return Refusal(
             .policyViolation,
-            "The request asks for \(total) partitions; \(Self.recordLimit) is the most for one "
-                + "request.")
+            "The request asks for \(total) partitions; the limit for one request is "
+                + "\(Self.recordLimit).")
     }
 
     /// A topic that can be created as asked.
@@ -232,8 +232,8 @@ extension ControllerMachine {
         guard topic.numPartitions == -1, topic.replicationFactor == -1 else {
             throw Refusal(
                 .invalidRequest,
-                "With brokers assigned by hand, the number of partitions and the replication "
-                    + "factor must both be -1.")
+                "With a manual replica assignment, the number of partitions and the "
+                    + "replication factor must both be -1.")
         }
         let ordered = topic.assignments.sorted { $0.partitionIndex < $1.partitionIndex }
         let factor = topic.assignments[0].brokerIds.count

@@ -77,7 +77,7 @@ extension ControllerMachine {
     ) throws(Refusal) -> UserScramCredentialRecord {
         guard !upsertion.name.isEmpty, upsertion.name.utf8.count <= MetadataLogCodec.stringLimit
         else {
-            throw Refusal(.unacceptableCredential, "A user needs a name.")
+            throw Refusal(.unacceptableCredential, "The user name must not be empty.")
         }
         guard let keys = makeKeys(upsertion.mechanism, upsertion.saltedPassword) else {
             throw Refusal(
@@ -86,7 +86,7 @@ extension ControllerMachine {
         guard (4096...16384).contains(upsertion.iterations) else {
             throw Refusal(
                 .unacceptableCredential,
-                "A password is hashed 4096 to 16384 times, not \(upsertion.iterations).")
+                "The iteration count must be from 4096 to 16384, not \(upsertion.iterations).")
         }
         guard !upsertion.salt.isEmpty, upsertion.salt.count <= 1024,
             !upsertion.saltedPassword.isEmpty

@@ -37,7 +37,7 @@ extension ControllerMachine {
                 guard records.count < Self.recordLimit else {
                     throw Refusal(
                         .policyViolation,
-                        "\(Self.recordLimit) topics is the most to delete in one request.")
+                        "One request can delete at most \(Self.recordLimit) topics.")
                 }
                 var record = RemoveTopicRecord()
                 record.topicId = target.id
@@ -55,7 +55,7 @@ extension ControllerMachine {
         if settings.topicDeletionEnabled { return }
         throw Refusal(
             version < 3 ? .invalidRequest : .topicDeletionDisabled,
-            "Deleting topics is switched off (delete.topic.enable=false).")
+            "Topic deletion is disabled (delete.topic.enable=false).")
     }
 
     /// What a request means by a name or an id.

@@ -64,7 +64,7 @@ extension ControllerMachine {
             throw Refusal(
                 .invalidUpdateVersion,
                 level < old
-                    ? "\(name) is at \(old), and never goes back."
+                    ? "\(name) is at \(old), and cannot be downgraded."
                     : "The active controller works with \(name) 0 to 1, not with \(level).")
         }
         for broker in image.brokers.values {
@@ -74,8 +74,8 @@ extension ControllerMachine {
         if unready.isEmpty { return true }
         throw Refusal(
             .invalidUpdateVersion,
-            "Controllers \(unready.map { "\($0)" }.joined(separator: ", ")) have not said yet that they "
-                + "know \(name) 1. They do some seconds after a start.")
+            "Controllers \(unready.map { "\($0)" }.joined(separator: ", ")) have not yet "
+                + "reported support for \(name) 1. They do so a few seconds after starting.")
     }
 
     /// Without eligible leader replicas an in-sync set is never empty: who has all records is in it, or nobody could
@@ -106,25 +106,28 @@ extension ControllerMachine {
             update.allowDowngrade
             ? FeatureChange.safeDowngrade : FeatureChange(rawValue: update.upgradeType)
         guard let type else {
-            throw Refusal(.invalidUpdateVersion, "\(name): no upgrade type \(update.upgradeType).")
+            throw Refusal(
+                .invalidUpdateVersion, "\(name): unknown upgrade type \(update.upgradeType).")
         }
         let old = level(of: name)
         if new > old, type != .upgrade {
             throw Refusal(
-                .invalidUpdateVersion, "\(name) is at \(old): \(new) would be no downgrade.")
+                .invalidUpdateVersion, "\(name) is at \(old): \(new) is not a downgrade.")
         }
         if new >= old { return }
         if type == .upgrade {
             throw Refusal(
                 .invalidUpdateVersion,
-                "\(name) is at \(old): \(new) would be a downgrade, which has to be asked for.")
+                "\(name) is at \(old): \(new) would be a downgrade, which must be requested explicitly."
+            )
         }
         let lower = MetadataVersion(rawValue: new)
         if name == MetadataVersion.featureName, !image.metadataVersion.isReadable(at: lower) {
             throw Refusal(
                 .invalidUpdateVersion,
                 "metadata.version \(lower) cannot hold what the cluster has written at "
-                    + "\(image.metadataVersion); a downgrade that loses metadata is not offered.")
+                    + "\(image.metadataVersion); a downgrade that loses metadata is not "
+                    + "supported.")
         }
     }
 

@@ -103,7 +103,7 @@ extension QuotaKind {
 
 extension Refusal {
     fileprivate static let tooManyQuotaChanges = Refusal(
-        .policyViolation, "Change at most \(ControllerMachine.recordLimit) quotas in one request.")
+        .policyViolation, "One request can change at most \(ControllerMachine.recordLimit) quotas.")
 }
 
 extension AlterClientQuotasResponse {

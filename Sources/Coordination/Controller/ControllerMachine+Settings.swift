@@ -77,7 +77,7 @@ extension ControllerMachine {
                 guard records.count + added.count <= Self.recordLimit else {
                     throw Refusal(
                         .policyViolation,
-                        "\(Self.recordLimit) is the most settings to change in one request.")
+                        "One request can change at most \(Self.recordLimit) settings.")
                 }
                 records += added
                 outcomes.append((key, nil))
@@ -90,7 +90,7 @@ extension ControllerMachine {
 
     private func existingResource(_ key: ResourceKey) throws(Refusal) -> ConfigResource {
         guard let type = ConfigResourceType(rawValue: key.type) else {
-            throw Refusal(.invalidRequest, "There are no resources of type \(key.type).")
+            throw Refusal(.invalidRequest, "Unknown resource type \(key.type).")
         }
         switch type {
         case .topic:
@@ -231,8 +231,8 @@ extension ControllerMachine {
         guard value.utf8.count <= MetadataLogCodec.stringLimit else {
             throw Refusal(
                 invalidSettingOf: type,
-                "The value of '\(name)' has \(value.utf8.count) bytes; "
-                    + "\(MetadataLogCodec.stringLimit) is the most.")
+                "The value of '\(name)' has \(value.utf8.count) bytes; the limit is "
+                    + "\(MetadataLogCodec.stringLimit).")
         }
     }
 

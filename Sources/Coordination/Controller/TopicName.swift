@@ -13,7 +13,7 @@ package enum TopicName {
     /// Why no topic can have this name; nil when one can.
     package static func problem(with name: String) -> String? {
         if name.isEmpty { return "A topic's name must not be empty." }
-        if name == "." || name == ".." { return "'\(name)' cannot be a topic's name." }
+        if name == "." || name == ".." { return "'\(name)' is not a valid topic name." }
         if name.utf8.count > maximumLength {
             return "A topic's name has at most \(maximumLength) characters; this one has "
                 + "\(name.utf8.count)."

@@ -55,7 +55,7 @@ extension GroupShard {
                 group.keepAlive(member, &step)
                 if mustJoin {
                     group.expectRejoin(of: member, &step)
-                    throw Refusal(.rebalanceInProgress, "The member has a step to take.")
+                    throw Refusal(.rebalanceInProgress, "The member must rejoin the group.")
                 }
             }
         } catch {

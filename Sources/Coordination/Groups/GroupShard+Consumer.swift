@@ -14,7 +14,7 @@ extension GroupShard {
             if step.isMemoryUsedUp, request.memberEpoch == 0, request.subscribedTopicRegex != nil {
                 throw Refusal(
                     .groupMaxSizeReached,
-                    "All groups know as many topics as the broker has memory for: subscribe to single ones."
+                    "The groups' subscriptions exceed the broker's memory limit: subscribe to fewer topics."
                 )
             }
             var request = request

@@ -237,7 +237,7 @@ extension GroupShard {
         case .consumer(let change): refuse(change, with: code, &step)
         case .vacated(let request, let call):
             step.answer(call.ticket, .join(.refusal(code, member: request.memberId)))
-        case .upkeep, .downgrade: step.note(.warn, "the groups' log takes no records: \(code)")
+        case .upkeep, .downgrade: step.note(.warn, "cannot append to the offsets topic: \(code)")
         }
         return step.effects
     }

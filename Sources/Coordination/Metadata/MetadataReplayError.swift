@@ -42,7 +42,7 @@ package struct MetadataReplayError: Error, Equatable, Sendable, CustomStringConv
             case .transactionInsideTransaction(let start):
                 "a transaction begins within the one begun at offset \(start)"
             case .noTransactionOpen: "a transaction ends that was not begun"
-            case .transactionMark: "a transaction's mark where none may stand"
+            case .transactionMark: "a transaction marker where none is allowed"
             }
         return "metadata record at offset \(offset): \(what)"
     }

@@ -116,5 +116,5 @@ extension TransactionShard.Entry {
 
 extension Refusal {
     fileprivate static let noTransaction = Refusal(
-        .invalidTxnState, "There is no transaction that could end so.")
+        .invalidTxnState, "There is no transaction that can be ended this way.")
 }

@@ -33,7 +33,8 @@ extension TransactionShard {
                 return [give(first, to: id, lastEpoch: .none, call)]
             }
             if spare != nil, !entry.producer.isExhausted {
-                throw Refusal(.concurrentTransactions, "Another request has been served meanwhile.")
+                throw Refusal(
+                    .concurrentTransactions, "A concurrent request changed the transactional id.")
             }
             switch try entry.beginning(by: asked) {
             case .fencing:
@@ -71,13 +72,13 @@ extension TransactionShard {
         guard (1...settings.maximumTimeout).contains(request.transactionTimeoutMs) else {
             throw Refusal(
                 .invalidTransactionTimeout,
-                "The timeout must lie between 1 and \(settings.maximumTimeout) ms.")
+                "The timeout must be between 1 and \(settings.maximumTimeout) ms.")
         }
         let named = TransactionalWriter(
             id: ProducerID(request.producerId), epoch: ProducerEpoch(request.producerEpoch))
         if named.id == .none, named.epoch == .none { return nil }
         guard named.id > .none, named.epoch > .none else {
-            throw Refusal(.invalidRequest, "A producer is named by its id and its epoch.")
+            throw Refusal(.invalidRequest, "Producer id and epoch must be given together.")
         }
         return named
     }
@@ -140,7 +141,7 @@ extension TransactionShard.Entry {
 
 extension Refusal {
     static let transactionIsEnding = Refusal(
-        .concurrentTransactions, "The last transaction is being ended.")
+        .concurrentTransactions, "The previous transaction is still completing.")
     static let producerIsFenced = Refusal(
         .producerFenced, "There is a newer producer with the same transactional id.")
 }

@@ -176,7 +176,7 @@ extension TransactionShard {
         case .completion:
             let time = now.monotonic.adding(milliseconds: Self.completionPause)
             return [.setTimer(.completion(append.id), at: time)]
-        case .upkeep: return [.note(.warn, "the transactions' log takes no records: \(code)")]
+        case .upkeep: return [.note(.warn, "cannot append to the transaction log: \(code)")]
         }
     }
 

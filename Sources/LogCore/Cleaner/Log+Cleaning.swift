@@ -36,8 +36,8 @@ extension Log {
             if !cleanup.contains(.delete) {
                 context.world.log(
                     .warn,
-                    "log \(topicPartition) was clean up to \(checkpoint ?? .none), which it does "
-                        + "not have: all counts as dirty")
+                    "log \(topicPartition) does not contain its cleaner offset "
+                        + "\(checkpoint ?? .none): the whole log counts as dirty")
             }
             // Recovery takes a gap below the checkpoint for cleaning's work: so it must not lie
             // above what is on disk, where the gap may be a crash's.
@@ -113,7 +113,7 @@ extension Log {
     }
 
     private var abandoned: LogError {
-        .cleaningAbandoned("log \(topicPartition) was cut meanwhile")
+        .cleaningAbandoned("log \(topicPartition) was truncated meanwhile")
     }
 
     /// Has every later start trust the log below the range's end. A record goes for the sake of a
@@ -173,6 +173,6 @@ extension Log {
     func setUncleanable(_ error: LogError) {
         endCleaning(.uncleanable(error), nil)
         context.world.log(
-            .error, "log \(topicPartition) is not cleaned any more until the next start: \(error)")
+            .error, "log \(topicPartition) will not be cleaned until the next restart: \(error)")
     }
 }

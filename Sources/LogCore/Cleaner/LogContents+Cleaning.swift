@@ -60,7 +60,8 @@ extension LogContents {
             segments[index].size == segment.size
         else {
             throw .cleaningAbandoned(
-                "segment \(segment.baseOffset) of log \(partition) was cut or deleted meanwhile")
+                "segment \(segment.baseOffset) of log \(partition) was truncated or deleted meanwhile"
+            )
         }
         return index
     }
@@ -86,7 +87,7 @@ extension LogContents {
         for segment in group { places.append(try place(of: segment, cutCount: cutCount)) }
         guard let first = places.first, let last = places.last, last - first == group.count - 1
         else {
-            throw .cleaningAbandoned("the segments of log \(partition) are others now")
+            throw .cleaningAbandoned("the segments of log \(partition) have changed")
         }
         return first...last
     }

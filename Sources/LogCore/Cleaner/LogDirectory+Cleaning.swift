@@ -21,9 +21,10 @@ extension LogDirectory {
             } catch .closed {
                 // Deleted meanwhile.
             } catch .cleaningAbandoned(let reason) {
-                context.world.log(.info, "\(reason): a later round begins anew")
+                context.world.log(.info, "\(reason): a later round will start over")
             } catch .io(let error) where error.isNoSpace {
-                context.world.log(.warn, "cleaning of log \(log.topicPartition) waits: \(error)")
+                context.world.log(
+                    .warn, "cleaning of log \(log.topicPartition) is postponed: \(error)")
             } catch {
                 // The log is uncleanable, or the directory offline, and has said so.
             }
@@ -47,7 +48,7 @@ extension LogDirectory {
             } catch .closed {
                 // Deleted meanwhile.
             } catch {
-                context.world.log(.warn, "log \(log.topicPartition) is not looked at: \(error)")
+                context.world.log(.warn, "the cleaner skips log \(log.topicPartition): \(error)")
             }
         }
         // By name in the end: an order of its own, whatever the table's.

@@ -26,7 +26,8 @@ enum CheckpointText {
         guard let version = lines.first else { return [] }
         guard version == "0" else { throw damaged(0, "version \(version), 0 expected") }
         guard lines.count > 1, let count = Int(lines[1]), count == lines.count - 2 else {
-            throw damaged(1, "\(max(lines.count - 2, 0)) lines follow, not as many as it says")
+            throw damaged(
+                1, "\(max(lines.count - 2, 0)) lines follow, which differs from the declared count")
         }
         var entries: [[Substring]] = []
         entries.reserveCapacity(count)
@@ -89,7 +90,7 @@ enum OffsetCheckpoint: String {
             "after a crash every log is checked from its start, and one with damage before its end "
                 + "is left as it is"
         case .logStart: "records that were deleted since the last retention can be read again"
-        case .highWatermark: "records count as replicated when the replicas have said so again"
+        case .highWatermark: "records count as replicated once the replicas have fetched again"
         case .cleaner: "compacted logs are cleaned from their start"
         }
     }

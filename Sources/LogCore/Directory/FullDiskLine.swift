@@ -34,8 +34,8 @@ final class FullDiskLine: Sendable {
         guard let refused else { return }
         world.log(
             .error,
-            "the disk of log directory \(path) is full (writes refused since the last such line: "
-                + "\(refused)). Records are taken again as soon as there is room: free space, or let "
-                + "topics keep less (retention.ms, retention.bytes)")
+            "the disk of log directory \(path) is full (writes refused since the last such "
+                + "line: \(refused)). Writes resume as soon as there is space: free some, or "
+                + "lower retention.ms or retention.bytes")
     }
 }

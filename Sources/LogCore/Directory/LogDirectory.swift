@@ -176,7 +176,8 @@ package final class LogDirectory: Sendable {
         do throws(LogError) {
             try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
         } catch .io(let error) {
-            context.world.log(.warn, "the recovery points of \(path) wait: \(error)")
+            context.world.log(
+                .warn, "cannot checkpoint the recovery points of \(path) yet: \(error)")
         }
     }
 
@@ -185,7 +186,8 @@ package final class LogDirectory: Sendable {
         do throws(LogError) {
             try checkpoints.highWatermark.lower(to: gather { $0.highWatermark }, context)
         } catch .io(let error) {
-            context.world.log(.warn, "the high watermarks of \(path) wait: \(error)")
+            context.world.log(
+                .warn, "cannot checkpoint the high watermarks of \(path) yet: \(error)")
         }
     }
 

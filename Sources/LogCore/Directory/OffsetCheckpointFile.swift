@@ -30,7 +30,7 @@ final class OffsetCheckpointFile: Sendable {
         } catch .corrupt(let file, let position, let reason) {
             let error = LogError.corrupt(file: file, position: position, reason: reason)
             context.world.log(
-                .warn, "\(error): it is written anew from what the logs say; \(kind.consequence)")
+                .warn, "\(error): it is rebuilt from the logs; \(kind.consequence)")
         }
         wasLost = offsets == nil
         stored = Mutex(Stored(offsets: offsets ?? [:], isLost: offsets == nil))

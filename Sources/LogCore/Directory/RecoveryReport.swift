@@ -34,9 +34,9 @@ package struct RecoveryReport: Sendable {
         package var description: String {
             switch kind {
             case .cut(let file, let position, let bytes, let reason, _):
-                "log \(partition): \(file) cut at \(position), \(bytes) bytes lost: \(reason)"
+                "log \(partition): \(file) truncated at \(position), \(bytes) bytes lost: \(reason)"
             case .removedSegment(let file, let bytes):
-                "log \(partition): \(file) of \(bytes) bytes removed, as it follows a cut"
+                "log \(partition): \(file) of \(bytes) bytes removed, because it follows a truncation"
             case .endsBelowRecoveryPoint(let end, let point):
                 "log \(partition): ends at \(end), though it had been flushed up to \(point)"
             case .missing(let file, let first, let end):

@@ -56,7 +56,8 @@ extension Log {
             return nil
         } catch {
             context.world.log(
-                .warn, "\(segment.path) counts as old as the file, not as its records: \(error)")
+                .warn,
+                "the age of \(segment.path) is taken from its file, not from its records: \(error)")
             return .unknown
         }
     }

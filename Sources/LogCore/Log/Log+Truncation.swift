@@ -96,7 +96,8 @@ extension Log {
         do throws(LogError) {
             try writeEpochs()
         } catch .io(let error) {
-            context.world.log(.warn, "leader epochs of log \(topicPartition) wait: \(error)")
+            context.world.log(
+                .warn, "cannot checkpoint the leader epochs of log \(topicPartition) yet: \(error)")
         }
     }
 }

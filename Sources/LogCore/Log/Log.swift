@@ -176,8 +176,9 @@ package final class Log: Sendable {
                 let error = LogError.corrupt(file: file, position: position, reason: reason)
                 context.world.log(
                     .error,
-                    "log \(topicPartition) is not usable: \(error); nothing was cut: restore its "
-                        + "files from a copy, or move its directory away to begin an empty log")
+                    "log \(topicPartition) is not usable: \(error); nothing was truncated: "
+                        + "restore its files from a copy, or move its directory away to start "
+                        + "with an empty log")
                 state.phase = .damaged(error, flushedUpTo: loader.flushedUpTo)
                 throw error
             } catch {

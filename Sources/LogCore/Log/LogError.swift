@@ -85,12 +85,12 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         case .transactionCoordinatorFenced(let producer, let current, let found):
             "transaction marker for producer \(producer) of coordinator epoch \(found), "
                 + "the log has seen \(current)"
-        case .logExists(let partition): "log \(partition) exists already"
+        case .logExists(let partition): "log \(partition) already exists"
         case .noSuchLog(let partition): "no log \(partition)"
         case .closed(let partition): "log \(partition) is closed"
-        case .cleaningAbandoned(let reason): "cleaning given up: \(reason)"
+        case .cleaningAbandoned(let reason): "cleaning aborted: \(reason)"
         case .syncRefused(let partition):
-            "nobody is free to sync log \(partition): too much work waits in the background"
+            "cannot sync log \(partition): the background queue is full"
         case .invalidTopicName(let name): "topic name \"\(name)\" cannot name a directory"
         }
     }

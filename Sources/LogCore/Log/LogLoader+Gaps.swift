@@ -37,8 +37,8 @@ extension LogLoader {
         contents.hasCopiedGaps = true
         context.world.log(
             .info,
-            "log \(partition) has no offsets from \(end) to \(base.advanced(by: -1)), as the log that "
-                + "it is a copy of")
+            "log \(partition) has no offsets from \(end) to \(base.advanced(by: -1)), like "
+                + "the log that it was copied from")
         try fill(from: end, to: base, inSegment: index - 1, &contents)
         return true
     }

@@ -153,7 +153,8 @@ struct LogLoader {
             let base = contents.segments[index].baseOffset
             if found.indexed.contains(base) { continue }
             context.world.log(
-                .warn, "log \(partition): the indexes of segment \(base) are missing, made anew")
+                .warn,
+                "log \(partition): the indexes of segment \(base) are missing, and are rebuilt")
             let scan = try contents.segments[index].scanForDamage(
                 trusted: base, before: contents.successor(ofSegment: index), context, configuration
             ) { _ in }
@@ -185,8 +186,8 @@ struct LogLoader {
             // Records were deleted up to a point that the log, cut, no longer reaches.
             context.world.log(
                 .warn,
-                "log \(partition) ends at \(contents.endOffset), below its start "
-                    + "\(contents.startOffset): it goes on empty from there")
+                "log \(partition) ends at \(contents.endOffset), below its start offset "
+                    + "\(contents.startOffset): it continues empty from there")
             return try restart(&contents)
         }
         contents.recoveryPoint = min(plan.recoveryPoint, contents.endOffset)
@@ -218,7 +219,7 @@ struct LogLoader {
         for index in 0..<min(scanned, contents.segments.count)
         where try !contents.segments[index].isTransactionIndexSound(context) {
             let path = contents.segments[index].path(.txnindex)
-            context.world.log(.warn, "\(path) is damaged: made anew")
+            context.world.log(.warn, "\(path) is damaged, and is rebuilt")
             try contents.remakeTransactionIndexes(index..<index + 1, now: now)
         }
         if scanned < contents.segments.count {

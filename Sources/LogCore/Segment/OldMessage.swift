@@ -35,6 +35,6 @@ enum OldMessage {
     }
 
     static func refusal(of format: Int8) -> String {
-        "a message of format \(format), as Kafka wrote before 0.11: only format 2 is served"
+        "a message of format \(format), from before Kafka 0.11: only format 2 is supported"
     }
 }

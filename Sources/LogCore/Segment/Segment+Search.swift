@@ -83,7 +83,8 @@ extension Segment {
             }
         }
         context.world.log(
-            .warn, "\(offsetIndex.path) points to \(position), where no such batch is: passed over")
+            .warn,
+            "\(offsetIndex.path) points to \(position), where no such batch is: entry ignored")
         return BatchScanner(file: file, from: 0, to: size)
     }
 
@@ -178,7 +179,7 @@ extension Segment {
         let batch = try locate(mark.offset, context)?.header
         if batch?.maxTimestamp == mark.timestamp { return }
         context.world.log(
-            .warn, "\(timeIndex.path) ends with a timestamp that no batch has: passed over")
+            .warn, "\(timeIndex.path) ends with a timestamp that no batch has: entry ignored")
         _ = try scanForLatestMark(context)
     }
 

@@ -99,7 +99,7 @@ private struct HTTPHead {
             line.last == 0x0d ? line.dropLast() : line
         }
         if lines.contains(where: { $0.contains(0x0d) }) {
-            throw HTTPRefusal(.badRequest, "A carriage return stands within a line.")
+            throw HTTPRefusal(.badRequest, "A line contains a carriage return.")
         }
         guard String(decoding: bytes, as: UTF8.self).isStreamSafe else {
             throw HTTPRefusal(.badRequest, "Too many combining marks follow one another.")
@@ -165,14 +165,14 @@ private struct HTTPHead {
             throw HTTPRefusal(.badRequest, "The request line does not end with HTTP/1.1.")
         }
         guard digits[5] == 0x31 else {
-            throw HTTPRefusal(.versionNotSupported, "HTTP/1.0 and HTTP/1.1 are spoken here.")
+            throw HTTPRefusal(.versionNotSupported, "Only HTTP/1.0 and HTTP/1.1 are supported.")
         }
         return digits[7] > 0x30
     }
 
     func bodyLength(limit: Int) throws(HTTPRefusal) -> Int {
         if !values("transfer-encoding").isEmpty {
-            throw HTTPRefusal(.notImplemented, "Transfer-Encoding is not taken.")
+            throw HTTPRefusal(.notImplemented, "Transfer-Encoding is not supported.")
         }
         let lengths = Set(values("content-length"))
         guard let text = lengths.first else { return 0 }
@@ -195,7 +195,7 @@ private struct HTTPHead {
             if !rest.hasPrefix("/") { rest = "/" + rest }
         }
         guard rest.hasPrefix("/") else {
-            throw HTTPRefusal(.badRequest, "The request's target is no path.")
+            throw HTTPRefusal(.badRequest, "The request's target is not a path.")
         }
         return String(rest.prefix { $0 != "?" })
     }

@@ -29,7 +29,7 @@ extension Network {
             makeHandler: { connection in
                 loop.execute { connection.send([.bytes(request)]) }
                 let timer = loop.schedule(at: deadline) {
-                    connection.close("no answer within \(timeoutMilliseconds) ms")
+                    connection.close("no response within \(timeoutMilliseconds) ms")
                 }
                 return Download(byteLimit: byteLimit) { outcome in
                     loop.cancel(timer)

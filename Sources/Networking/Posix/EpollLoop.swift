@@ -241,8 +241,8 @@ protocol ReadinessSource: AnyObject {
             .filter { !$0.mayWrite && !$0.isOfCluster }.max { $0.keptBytes < $1.keptBytes }
         if let greediest, greediest.keptBytes > KeptMemory.modest {
             greediest.violation(
-                "it does not read its answers, which take \(greediest.keptBytes) bytes of memory,"
-                    + " and memory is short (memory.max)")
+                "it does not read its responses, which take \(greediest.keptBytes) bytes "
+                    + "of memory, and memory is short (memory.max)")
         }
     }
 

@@ -97,8 +97,8 @@ final class FrameMemory: Sendable {
         let (connection, age) = (greediest.connection, now.milliseconds(since: greediest.start))
         connection.home.execute {
             connection.violation(
-                "its request of \(greediest.bytes) bytes was under way for \(age) ms,"
-                    + " and others waited for the memory (queued.max.request.bytes)")
+                "its request of \(greediest.bytes) bytes was still incomplete after \(age) "
+                    + "ms, and others were waiting for the memory (queued.max.request.bytes)")
         }
     }
 }

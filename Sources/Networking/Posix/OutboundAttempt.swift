@@ -39,7 +39,7 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
         let deadline = home.now.adding(milliseconds: timeoutMilliseconds)
         if home.isEnding { return fail("the process is stopping") }
         timer = home.schedule(at: deadline) {
-            self.fail("no answer within \(timeoutMilliseconds) ms")
+            self.fail("no response within \(timeoutMilliseconds) ms")
         }
         let endpoint = endpoint
         let submitted = background.submit(to: .lookup) { [self] in
@@ -48,7 +48,7 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
             }
             home.execute { self.resolved(resolved) }
         }
-        if !submitted { fail("too much background work waits to look up the name") }
+        if !submitted { fail("cannot resolve the name: the background queue is full") }
     }
 
     private func resolved(_ result: Result<[SocketAddress], NetworkError>) {

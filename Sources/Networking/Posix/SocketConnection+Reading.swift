@@ -150,7 +150,7 @@ extension SocketConnection {
             if wasEstablished {
                 end("TLS failed: \(problem)")
             } else {
-                violation("no TLS with it: \(problem)")
+                violation("TLS failed: \(problem)")
             }
             return .wouldBlock
         }

@@ -151,7 +151,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
             tls = context.open(descriptor, host: host)
             if tls == nil {
                 handler = makeHandler(self)
-                return end("there is no memory for a session of TLS")
+                return end("there is no memory for a TLS session")
             }
         }
         handler = makeHandler(self)
@@ -177,7 +177,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         if !readiness.isDisjoint(with: .broken) {
             let code = System.pendingError(descriptor)
             // A peer that refuses our certificate says why, and often resets the connection next.
-            if let refusal = tls?.unreadRefusal() { return violation("no TLS with it: \(refusal)") }
+            if let refusal = tls?.unreadRefusal() { return violation("TLS failed: \(refusal)") }
             end(code == 0 ? "the peer hung up" : "connection failed: \(System.text(code))")
             return
         }

@@ -29,8 +29,8 @@ enum ForeignProtocol: CustomStringConvertible {
             "it sent an HTTP request, and this port speaks Kafka's protocol"
                 + " (for metrics see metrics.listener)"
         case .tls:
-            "it began a TLS handshake, and this port takes no TLS:"
-                + " set security.protocol=PLAINTEXT in the client"
+            "it began a TLS handshake, but this port does not use TLS: set "
+                + "security.protocol=PLAINTEXT in the client"
         }
     }
 }

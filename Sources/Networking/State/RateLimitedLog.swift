@@ -30,7 +30,9 @@ package final class RateLimitedLog: Sendable {
             if allowed { window.written += 1 } else { window.suppressed += 1 }
             return (allowed, before)
         }
-        if suppressed > 0 { sink(level, "\(suppressed) lines about connections were left out") }
+        if suppressed > 0 {
+            sink(level, "\(suppressed) log lines about connections were suppressed")
+        }
         if allowed { sink(level, line()) }
     }
 }

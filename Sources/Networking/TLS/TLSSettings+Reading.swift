@@ -17,8 +17,9 @@ extension TLSSettings.Store {
         self.init(content: content, password: password)
         if isJavaKeyStore {
             throw TLSUnavailable(
-                "\(path) is a store in Java's own form; make another one of it: keytool -importkeystore"
-                    + " -srckeystore \(path) -destkeystore \(path).p12 -deststoretype PKCS12")
+                "\(path) is a JKS store, which is not supported; convert it: keytool "
+                    + "-importkeystore -srckeystore \(path) -destkeystore \(path).p12 "
+                    + "-deststoretype PKCS12")
         }
     }
 }
@@ -39,7 +40,7 @@ extension TLSSettings {
         let hasNew = named.contains("TLSv1.3") && (all.isEmpty || suites != nil)
         guard hasOld || hasNew else {
             throw TLSUnavailable(
-                "ssl.enabled.protocols and ssl.cipher.suites leave no version of TLS: TLSv1.2 or TLSv1.3 expected"
+                "ssl.enabled.protocols and ssl.cipher.suites allow no TLS version: TLSv1.2 or TLSv1.3 expected"
             )
         }
         versions = (hasOld ? .tls12 : .tls13)...(hasNew ? .tls13 : .tls12)

@@ -16,7 +16,7 @@ public struct PlainLogin: Sendable {
             !parts[2].isEmpty
         else { throw LoginRefused("a message of PLAIN has a name and a password") }
         guard parts[0].isEmpty || parts[0] == parts[1] else {
-            throw LoginRefused("'\(name)' wants to act for somebody else, which is not offered")
+            throw LoginRefused("'\(name)' tried to act as another user, which is not supported")
         }
         self.init(user: name, password: Secret(Array(parts[2])))
     }

@@ -46,7 +46,7 @@ public struct ScramClient: Sendable {
     public func check(_ last: String) throws(LoginRefused) {
         let signature = ScramFields(last)?["v"].flatMap { Base64.decode($0) }
         guard let signature, let expected, expected.matches(Secret(signature)) else {
-            throw LoginRefused("the server does not know the password itself")
+            throw LoginRefused("the server could not prove that it knows the password")
         }
     }
 }

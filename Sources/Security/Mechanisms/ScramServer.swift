@@ -77,7 +77,7 @@ public struct ScramServer: Sendable {
             throw LoginRefused("the name in the first message of \(mechanism.name) is malformed")
         }
         guard parts[1].isEmpty || parts[1] == "a=\(name)" else {
-            throw LoginRefused("'\(user)' wants to act for somebody else, which is not offered")
+            throw LoginRefused("'\(user)' tried to act as another user, which is not supported")
         }
         let known = lookup(user)
         // Made for every user, so that an unknown one takes no longer.
@@ -117,7 +117,7 @@ public struct ScramServer: Sendable {
         let key = zip(proof, signature).map { $0 ^ $1 }
         let isRight = Secret(hash.digest(key)).matches(challenge.credential.storedKey)
         guard isRight, challenge.exists else {
-            throw LoginRefused("'\(challenge.user)' is unknown, or has another password")
+            throw LoginRefused("'\(challenge.user)' is unknown, or the password is wrong")
         }
         let server = hash.authenticate(transcript, key: challenge.credential.serverKey.exposed)
         return .success(user: challenge.user, "v=\(Base64.encode(server))")

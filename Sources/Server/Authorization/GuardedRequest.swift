@@ -53,7 +53,8 @@ struct AccessGuard: Sendable {
         let verdict = restrict(access)
         guard let denial = access.lastDenial else { return verdict }
         let advice =
-            image == nil ? "; until this node has the cluster's rules, only super.users pass" : ""
+            image == nil
+            ? "; until this node has loaded the ACLs, only super.users are allowed" : ""
         // Lists leave out what may not be seen, which is no refusal.
         @Sendable func report(_ response: Response) {
             guard response.hasDenial(version: head.version) else { return }

@@ -141,7 +141,7 @@ extension ClusterChange {
     func restrict(to access: Access) -> Verdict<Response> {
         if access.allows(Self.wish, .cluster) { return .allowed }
         return .refused(
-            refused(Refusal(.clusterAuthorizationFailed, "Altering the cluster is not allowed.")))
+            refused(Refusal(.clusterAuthorizationFailed, "Cluster authorization failed.")))
     }
 }
 

@@ -147,7 +147,7 @@ extension CreatePartitionsRequest: GuardedRequest {
 
 extension Refusal {
     static let topicNotAllowed = Refusal(
-        .topicAuthorizationFailed, "This is not allowed with the topic.")
+        .topicAuthorizationFailed, "Topic authorization failed.")
 }
 
 // MARK: Settings
@@ -164,8 +164,8 @@ private func resource(_ type: Int8, _ name: String) -> AccessResource {
 private func refusal(_ type: Int8) -> Refusal {
     switch ConfigResourceType(rawValue: type) {
     case .topic: .topicNotAllowed
-    case .group: Refusal(.groupAuthorizationFailed, "This is not allowed with the group.")
-    default: Refusal(.clusterAuthorizationFailed, "This is not allowed with the cluster.")
+    case .group: Refusal(.groupAuthorizationFailed, "Group authorization failed.")
+    default: Refusal(.clusterAuthorizationFailed, "Cluster authorization failed.")
     }
 }
 

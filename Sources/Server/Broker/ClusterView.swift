@@ -34,7 +34,7 @@ final class ClusterView: Sendable {
     func partition(_ topic: String, _ index: Int32) throws(Refusal) -> Partition {
         let partition = try replica(topic, index)
         if partition.isLeading { return partition }
-        throw Refusal(.notLeaderOrFollower, "another broker leads the partition, or none")
+        throw Refusal(.notLeaderOrFollower, "this broker is not the partition's leader")
     }
 
     /// As `partition`, whoever leads it.

@@ -21,8 +21,8 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
         case .otherNode(let path, let found, let expected):
             "\(path) belongs to node \(found), this is node \(expected) (node.id)"
         case .otherCluster(let path, let found, let expected):
-            "\(path) belongs to cluster \(found), and \(expected) is expected, by the other log directories "
-                + "or by --format"
+            "\(path) belongs to cluster \(found), but the other log directories or "
+                + "--format name cluster \(expected)"
         case .clusterLost(let path, let reason, let node):
             "\(path) is damaged (\(reason)), and nothing else tells the cluster's id: restore the "
                 + "file, or write the lines version=1, node.id=\(node) and cluster.id=… into it, with "
@@ -98,11 +98,11 @@ struct MetaProperties: Sendable, Equatable {
             return .damaged(reason: "cluster.id is missing")
         }
         guard let node = values["node.id"].flatMap(Int32.init), node >= 0 else {
-            return .damaged(reason: "node.id is missing or no number")
+            return .damaged(reason: "node.id is missing or not a number")
         }
         // Directories written before KIP-858 have none; they get one when they are next written.
         guard let directory = values["directory.id"].map({ UUID128($0) }) ?? .zero else {
-            return .damaged(reason: "directory.id is no id")
+            return .damaged(reason: "directory.id is not a valid id")
         }
         let meta = MetaProperties(
             clusterID: cluster ?? "", nodeID: BrokerID(node), directoryID: directory)
@@ -199,7 +199,7 @@ extension MetaProperties {
         case .unclaimed(let unclaimed): meta.directoryID = unclaimed.directoryID
         case .damaged(let reason):
             world.log(
-                .warn, "\(path) is damaged: \(reason). It is made anew for cluster \(clusterID)")
+                .warn, "\(path) is damaged: \(reason). It is recreated for cluster \(clusterID)")
         case .nothing: break
         case .unreadable(let error): throw error
         }

@@ -48,7 +48,8 @@ final class ParkedProduce: Sendable {
         loop = call.connection.loop
         self.view = view
         var response = response
-        let late = Refusal(.requestTimedOut, "the records were not safe in the request's time")
+        let late = Refusal(
+            .requestTimedOut, "the request timed out before the records were replicated or flushed")
         for wait in waits {
             response.responses[wait.topic].partitionResponses[wait.part].fill(late)
         }

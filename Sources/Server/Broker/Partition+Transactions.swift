@@ -184,7 +184,7 @@ extension Partition {
         // The log has the better word for one that is fenced.
         if known == write.writer.inTransaction || write.writer.isFenced(by: known) { return }
         if case .verified(let token) = write.proof, verifications.isOutdated(token) {
-            throw Refusal(.notLeaderOrFollower, "\(id) has to ask for the transaction anew")
+            throw Refusal(.notLeaderOrFollower, "\(id) must verify the transaction again")
         }
         guard case .verified(let token) = write.proof, verifications.has(token, for: write.writer)
         else { throw Refusal(.invalidTxnState, "the transaction has ended in \(id)") }

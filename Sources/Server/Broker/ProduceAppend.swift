@@ -123,7 +123,7 @@ extension ClusterView {
     {
         let name = version >= 13 ? try topicName(id) : name
         if InternalTopics.contains(name) {
-            throw Refusal(.invalidTopicException, "\(name) is the brokers' own topic")
+            throw Refusal(.invalidTopicException, "\(name) is an internal topic")
         }
         return try partition(name, index)
     }

@@ -108,7 +108,7 @@ struct ProduceValidation {
         guard batch.bytes.count == records.count else {
             throw Refusal(
                 .invalidRecord,
-                "one batch a partition expected, \(records.count - batch.bytes.count) bytes follow it"
+                "one batch per partition expected, but \(records.count - batch.bytes.count) bytes follow it"
             )
         }
         if header.attributes.isTransactional, !isOfTransaction {

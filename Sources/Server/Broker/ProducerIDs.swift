@@ -46,7 +46,11 @@ final class ProducerIDs: Sendable {
         case .ask: ask()
         case .wait: break
         case .refuse:
-            done(.failure(Refusal(.coordinatorLoadInProgress, "too many wait for producer ids")))
+            done(
+                .failure(
+                    Refusal(
+                        .coordinatorLoadInProgress, "too many requests are waiting for producer ids"
+                    )))
         }
     }
 

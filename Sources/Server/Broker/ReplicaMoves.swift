@@ -32,8 +32,8 @@ final class ReplicaMoves: Sendable {
             switch self {
             case .log(let error): "\(error)"
             case .reading(let error): "\(error)"
-            case .isUnwanted: "it is not wanted any more"
-            case .isCut: "records that were copied have been cut since, again and again"
+            case .isUnwanted: "the move was cancelled"
+            case .isCut: "the copied records were repeatedly truncated"
             }
         }
     }
@@ -119,7 +119,7 @@ final class ReplicaMoves: Sendable {
         while let (id, target) = next() {
             do throws(Failure) {
                 try move(id, to: target)
-                world.log(.info, "replica \(id) lies in \(target.path) now")
+                world.log(.info, "replica \(id) has moved to \(target.path)")
             } catch .isUnwanted {
                 world.log(.info, "replica \(id) stays where it is")
             } catch {

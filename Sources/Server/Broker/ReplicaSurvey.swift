@@ -116,16 +116,17 @@ struct ReplicaSurvey {
             if !returning.isEmpty {
                 storage.world.log(
                     .warn,
-                    "replicas of this broker lay in a log directory\(directory) that is none of log.dirs: "
-                        + "\(returning.firstFew). They are made anew, and filled by the brokers that lead them"
+                    "replicas of this broker were in a log directory\(directory) that is "
+                        + "not in log.dirs: \(returning.firstFew). They are recreated, and will "
+                        + "catch up from their leaders"
                 )
             }
             if !lost.isEmpty {
                 storage.world.log(
                     .error,
-                    "partitions of this broker are offline: \(lost.firstFew). Their log directory"
-                        + "\(directory) is none of log.dirs: mount it, or name it there, and start again."
-                        + "\(hints) To do without their records, delete the topics")
+                    "partitions of this broker are offline: \(lost.firstFew). Their log "
+                        + "directory\(directory) is not in log.dirs: mount it or add it there, "
+                        + "and restart.\(hints) To give up their records, delete the topics")
             }
         }
     }

@@ -14,7 +14,7 @@ package enum StartError: Error, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .meta(let text), .log(let text), .metadata(let text), .network(let text): text
-        case .cutShort: "the start was cut short"
+        case .cutShort: "startup was interrupted"
         }
     }
 

@@ -100,7 +100,7 @@ extension Storage {
         }
         world.log(
             .info,
-            "topic \(topic.name) of the embedded store in \(directory.path) is served from now on")
+            "topic \(topic.name) of the embedded store in \(directory.path) is now served")
         return FoundTopic(
             name: topic.name, id: topic.id, leaderEpochs: epochs, directory: id, settings: settings)
     }

@@ -26,9 +26,9 @@ extension Storage {
             let ids = lines.compactMap { UUID128($0) }
             if ids.count == lines.count { return Set(ids) }
             world.log(
-                .warn, "\(path) is damaged: nobody can tell whether a log directory is missing")
+                .warn, "\(path) is damaged: missing log directories cannot be detected")
         } catch {
-            world.log(.warn, "\(error): nobody can tell whether a log directory is missing")
+            world.log(.warn, "\(error): missing log directories cannot be detected")
         }
         return []
     }

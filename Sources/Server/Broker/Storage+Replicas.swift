@@ -84,7 +84,8 @@ extension Storage {
                 if log.topicID == .zero {
                     world.log(
                         .warn,
-                        "log \(replica.partition) had no topic id: it is the topic's of its name")
+                        "log \(replica.partition) had no topic id: it now has that of the topic with its name"
+                    )
                 }
                 return try directory.adoptLog(
                     replica.partition, topicID: replica.topicID,
@@ -99,9 +100,9 @@ extension Storage {
                 let path = try home.setAside(replica.partition)
                 world.log(
                     .warn,
-                    "the log \(replica.partition) is of topic id \(other.topicID), the topic's id is "
-                        + "\(replica.topicID): its files are kept in \(path); remove them if nobody "
-                        + "misses the records")
+                    "the log \(replica.partition) has topic id \(other.topicID), but the "
+                        + "topic's id is \(replica.topicID): its files are kept in \(path); "
+                        + "remove them if the records are not needed")
             }
             return try home.createLog(
                 replica.partition, topicID: replica.topicID, configuration: replica.configuration)
@@ -150,7 +151,7 @@ extension Storage {
             } catch {
                 world.log(
                     .debug,
-                    "\(share.count) new logs in \(directory.path) could not be made together: \(error)"
+                    "\(share.count) new logs in \(directory.path) could not be created together: \(error)"
                 )
             }
         }
@@ -169,13 +170,13 @@ extension Storage {
                 let path = try home.setAside(id)
                 world.log(
                     .warn,
-                    "log \(id) is damaged and begins anew, to be filled by its leader; its old files "
+                    "log \(id) is damaged, and is recreated from its leader; its old files "
                         + "are kept in \(path): remove them")
             }
             return try home.createLog(
                 id, topicID: damaged.topicID, configuration: damaged.configuration)
         } catch {
-            world.log(.error, "damaged log \(id) cannot be made anew: \(error)")
+            world.log(.error, "damaged log \(id) cannot be recreated: \(error)")
             return nil
         }
     }
@@ -222,7 +223,7 @@ extension Storage {
     func deleteLogs(ofTopics topics: Set<TopicID>) {
         if topics.isEmpty { return }
         for log in directories.flatMap(\.logs) where topics.contains(log.topicID) {
-            world.log(.info, "log \(log.topicPartition) goes: its topic was deleted")
+            world.log(.info, "deleting log \(log.topicPartition): its topic was deleted")
             deleteLog(log.topicPartition, of: log.topicID)
         }
     }

@@ -129,7 +129,7 @@ private final class WatchedConnection: ConnectionHandler {
     init(_ ended: @escaping () -> Void) { self.ended = ended }
 
     func received(frame: Bytes, on connection: any Connection) {
-        connection.close("it sent an answer that nobody waits for")
+        connection.close("it sent an unexpected response")
     }
 
     func closed(_: any Connection, reason: String) { ended() }

@@ -37,7 +37,7 @@ final class DeclaredSettings: ConfigurationSchema {
     func problem(withUnknown name: String, for type: ConfigResourceType) -> String {
         // Whatever the value: the name is what is wrong.
         problem(with: "", of: name, on: ConfigResource(type, ""))
-            ?? "\(name) is no setting of type \(type)"
+            ?? "\(name) is not a setting of type \(type)"
     }
 
     func problem(

@@ -195,7 +195,7 @@ extension ShardDriver where Shard: ~Copyable {
     /// The partition is led elsewhere from now on, or the broker stops: everyone who waits is
     /// refused.
     func resign() {
-        steps.run { [self] in giveUp(.gone("\(partition.id) is not led here any more")) }
+        steps.run { [self] in giveUp(.gone("this broker no longer leads \(partition.id)")) }
     }
 }
 
@@ -282,7 +282,7 @@ extension ShardDriver where Shard: ~Copyable {
     /// What the shard has replayed is not on disk and may never be: nothing may rest on it.
     private func lost(_ refusal: Refusal) {
         if shard == nil { return }
-        world.log(.error, "\(Shard.subject) of \(partition.id) are given up: \(refusal.message)")
+        world.log(.error, "\(Shard.subject) of \(partition.id) are unloaded: \(refusal.message)")
         giveUp(.unsaved(refusal.message))
         saveLater()
     }

@@ -101,7 +101,7 @@ struct ProduceHandler: RequestHandler {
             _ = append.run(&budget, in: world)
             conclude(append, call)
         }
-        if !isTaken { call.close("too much background work waits for Produce") }
+        if !isTaken { call.close("the background queue is full for Produce") }
     }
 
     /// Answers when the batches are in their logs, or lets the answer wait for the disk.

@@ -71,7 +71,7 @@ struct FindCoordinatorHandler: RequestHandler {
         case CoordinatorTopic.offsets: leader = coordinators.groups.coordinator(of: key, in: image)
         case CoordinatorTopic.transactions:
             leader = coordinators.transactions.coordinator(of: key, in: image)
-        default: throw Refusal(.invalidRequest, "coordinators of type \(type) are not known here")
+        default: throw Refusal(.invalidRequest, "unknown coordinator type \(type)")
         }
         guard let broker = brokers.first(where: { $0.id == leader }) else {
             throw Refusal(.coordinatorNotAvailable, "the partition of '\(key)' has no leader now")

@@ -13,8 +13,8 @@ where Request.Response: RefusableResponse {
         connection.loop.enter {
             log.write(
                 .warn, at: connection.loop.now,
-                "\(connection.peer) wants to log in, which \(connection.listenerName) does not ask for:"
-                    + " set security.protocol=PLAINTEXT (or SSL) in the client")
+                "\(connection.peer) tried SASL, which \(connection.listenerName) does not "
+                    + "use: set security.protocol=PLAINTEXT (or SSL) in the client")
         }
         call.answer(.notAllowed(.illegalSaslState))
     }

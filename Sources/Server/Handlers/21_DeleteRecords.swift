@@ -29,14 +29,14 @@ struct DeleteRecordsHandler: RequestHandler {
                 do throws(Refusal) {
                     if InternalTopics.contains(topic.name) {
                         throw Refusal(
-                            .invalidTopicException, "\(topic.name) is the brokers' own topic")
+                            .invalidTopicException, "\(topic.name) is an internal topic")
                     }
                     let partition = try cluster.partition(topic.name, asked.partitionIndex)
                     guard partition.configuration.deletes else {
                         throw Refusal(
                             .policyViolation,
-                            "cleanup.policy of \(topic.name) is compact: records go when newer"
-                                + " ones of their keys come")
+                            "cleanup.policy of \(topic.name) is compact: records are "
+                                + "removed only by compaction")
                     }
                     guard asked.offset >= -1 else {
                         throw Refusal(.offsetOutOfRange, "cannot delete up to \(asked.offset)")

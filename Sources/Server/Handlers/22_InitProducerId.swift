@@ -17,7 +17,8 @@ struct InitProducerIdHandler: RequestHandler {
             (request.producerId == -1) == (request.producerEpoch == -1)
         else {
             let refusal = Refusal(
-                .invalidRequest, "the transactional id is empty, or half a producer is named")
+                .invalidRequest,
+                "the transactional id is empty, or only one of producer id and epoch is given")
             return call.answer(InitProducerIdResponse(.failure(refusal), call.version))
         }
         if let id = request.transactionalId { return initialize(id, request, call) }

@@ -91,7 +91,7 @@ struct DescribeConfigsHandler: RequestHandler {
             return GroupConfiguration.entries(own: own, broker: settings)
         case nil:
             throw Refusal(
-                .invalidRequest, "there are no resources of type \(resource.resourceType)")
+                .invalidRequest, "unknown resource type \(resource.resourceType)")
         }
     }
 

@@ -198,7 +198,7 @@ extension EnvelopeResponse {
                 from: &reader, apiKey: Response.apiKey, apiVersion: version)
             return .success(try Response(from: &reader, version: version))
         } catch {
-            return .failure(.unsupported("the controller's answer is malformed: \(error)"))
+            return .failure(.unsupported("the controller's response is malformed: \(error)"))
         }
     }
 }

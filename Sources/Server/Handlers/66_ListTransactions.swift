@@ -64,6 +64,6 @@ struct ListTransactionsHandler: RequestHandler {
             if found == nil { response.errorCode = ErrorCode.invalidRegularExpression.rawValue }
             call.answer(response)
         }
-        if !isTaken { call.close("too much background work waits for ListTransactions") }
+        if !isTaken { call.close("the background queue is full for ListTransactions") }
     }
 }

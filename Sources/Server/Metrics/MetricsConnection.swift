@@ -99,7 +99,7 @@ final class MetricsConnection: ConnectionHandler, @unchecked Sendable {
         }
         guard ["GET", "HEAD"].contains(request.method) else {
             return answer(
-                .methodNotAllowed, "Only GET and HEAD are answered here.", to: request, in: slot,
+                .methodNotAllowed, "Only GET and HEAD are supported.", to: request, in: slot,
                 allow: "GET, HEAD")
         }
         switch endpoint.phase {
@@ -161,7 +161,7 @@ final class MetricsConnection: ConnectionHandler, @unchecked Sendable {
     private func gathered(_ gathered: Exposition?) {
         guard case .gathering(let slot, var request) = state else { return }
         guard var exposition = gathered else {
-            answer(.unavailable, "Too much background work waits.", to: request, in: slot)
+            answer(.unavailable, "The background queue is full.", to: request, in: slot)
             return proceed()
         }
         let piece = exposition.nextPiece(limit: Self.pieceBytes)

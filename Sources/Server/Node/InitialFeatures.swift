@@ -33,7 +33,7 @@ struct InitialFeatures: Sendable {
     mutating func set(_ name: String, to level: Int16) -> String? {
         guard let range = SupportedFeatures.all.first(where: { $0.name == name }),
             name != "kraft.version"
-        else { return "there is no feature \(name) that could be set" }
+        else { return "there is no feature \(name) that can be set" }
         guard range.minimum <= level, level <= range.maximum else {
             return "\(name) can be \(range.minimum) to \(range.maximum), not \(level)"
         }

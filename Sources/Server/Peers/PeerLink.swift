@@ -13,7 +13,7 @@ enum PeerFailure: Error, Sendable, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .refused: "nobody listens there"
+        case .refused: "nothing is listening there"
         case .disconnected(let reason), .unsupported(let reason): reason
         }
     }
@@ -142,7 +142,8 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
             var reader = answer
             return .success(try Response(from: &reader, version: version))
         } catch {
-            return .failure(.disconnected("an answer to \(Response.apiKey) is malformed: \(error)"))
+            return .failure(
+                .disconnected("a response to \(Response.apiKey) is malformed: \(error)"))
         }
     }
 
@@ -227,17 +228,17 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
     }
 
     func received(frame: Bytes, on connection: any Connection) {
-        guard frame.count >= 4 else { return end(.disconnected("it sent an empty answer")) }
+        guard frame.count >= 4 else { return end(.disconnected("it sent an empty response")) }
         if case .asking = state { return learnVersions(frame, connection) }
         guard let (version, request) = sent.removeValue(forKey: frame.load(at: 0, as: Int32.self))
-        else { return end(.disconnected("it sent an answer that nobody waits for")) }
+        else { return end(.disconnected("it sent an unexpected response")) }
         loop.cancel(request.timer)
         var reader = ByteReader(frame)
         do throws(DecodeError) {
             _ = try ResponseHeader(from: &reader, apiKey: request.apiKey, apiVersion: version)
             request.complete(.success((reader, version)))
         } catch {
-            request.complete(.failure(.disconnected("an answer's header is malformed: \(error)")))
+            request.complete(.failure(.disconnected("a response header is malformed: \(error)")))
         }
     }
 
@@ -257,7 +258,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
             loginDue = loop.now
             proceed(on: connection)
         } catch {
-            end(.disconnected("its answer to ApiVersions is malformed: \(error)"))
+            end(.disconnected("its ApiVersions response is malformed: \(error)"))
         }
     }
 
@@ -311,7 +312,7 @@ extension PeerLink {
         exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
             guard response.errorCode == 0 else {
                 throw LoginRefused(
-                    "it does not take \(credentials.mechanism), but \(response.mechanisms)")
+                    "it does not support \(credentials.mechanism), only \(response.mechanisms)")
             }
             let login = try ClientLogin(credentials, random: network.random)
             authenticate(login, login.first, on: connection)
@@ -324,7 +325,8 @@ extension PeerLink {
         request.authBytes = message
         exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
             guard response.errorCode == 0 else {
-                throw LoginRefused("it refuses what sasl.jaas.config says here; its log says why")
+                throw LoginRefused(
+                    "it rejected the credentials in sasl.jaas.config; its log says why")
             }
             var login = login
             switch try login.take(response.authBytes) {

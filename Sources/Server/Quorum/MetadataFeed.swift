@@ -211,7 +211,7 @@ final class MetadataFeed: Sendable {
         }
         guard mustStart else { return }
         let isTaken = log.world.background.submit(to: .publication) { [self] in run() }
-        if !isTaken { failed("too much background work waits to follow the metadata log") }
+        if !isTaken { failed("cannot follow the metadata log: the background queue is full") }
     }
 
     private func show(_ newest: MetadataImage) {

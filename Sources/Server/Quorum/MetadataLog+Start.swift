@@ -78,7 +78,7 @@ extension MetadataLog {
             do throws(SnapshotError) {
                 return try snapshots.load(snapshot.id, clusterID: clusterID)
             } catch {
-                world.log(.warn, "a snapshot of the metadata is passed over: \(error)")
+                world.log(.warn, "skipping a metadata snapshot: \(error)")
             }
         }
         return nil
@@ -102,7 +102,7 @@ extension MetadataLog {
                 if last == .none || last >= snapshot.epoch { return }
             }
             world.log(
-                .info, "the metadata log goes on from snapshot \(snapshot); it ended at \(end)")
+                .info, "the metadata log continues from snapshot \(snapshot); it ended at \(end)")
             try log.truncateFully(startingAt: snapshot.endOffset)
         }
     }

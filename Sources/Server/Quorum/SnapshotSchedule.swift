@@ -177,7 +177,7 @@ final class SnapshotSchedule: Sendable {
                 let result = try body()
                 quorum.loop.execute { next(result) }
             } catch {
-                world.log(.warn, "no snapshot of the metadata for now: \(error)")
+                world.log(.warn, "cannot write a metadata snapshot now: \(error)")
                 quorum.loop.execute { [self] in finish() }
             }
         }

@@ -38,7 +38,7 @@ final class MutationThrottle: Sendable {
         var response = request.refused(
             Refusal(
                 .throttlingQuotaExceeded,
-                "controller_mutation_rate is used up: try again in \(debt) ms."))
+                "controller_mutation_rate is exceeded: try again in \(debt) ms."))
         response.throttleTimeMs = debt
         return Decision(response)
     }

@@ -123,8 +123,8 @@ package struct Call<Response: ResponseMessage>: Sendable {
     private func send(_ response: Response) {
         guard let payloads = frame(response) else {
             return close(
-                "the answer to \(head.apiKey) is longer than \(rules.longest) bytes:"
-                    + " the client has to ask for less at once")
+                "the response to \(head.apiKey) is longer than \(rules.longest) bytes: the "
+                    + "client must request less at a time")
         }
         complete(payloads, meter.map { _ in AnswerErrors(response, version: version) })
     }

@@ -56,6 +56,6 @@ extension RequestRouter {
                 }
             }
         }
-        if !isTaken { reject(connection, "too much background work waits for large requests") }
+        if !isTaken { reject(connection, "the background queue for large requests is full") }
     }
 }

@@ -81,14 +81,15 @@ final class Route: Sendable {
                 meter: meter, rules: rules, usage: usage,
                 requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
             if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
-                return call.close("\(head.principal) is minutes beyond its producer_byte_rate")
+                return call.close(
+                    "\(head.principal) has exceeded its producer_byte_rate by minutes")
             }
             if !Handler.endsWithConnection, let abandoned = rules.abandoned {
                 call.claim = abandoned.admit(
                     head.apiKey, contentBytes: call.requestBytes, on: connection)
                 if call.claim == nil {
                     return call.close(
-                        "too many \(head.apiKey) requests of closed connections from there still wait"
+                        "too many \(head.apiKey) requests from closed connections of that address are still waiting"
                     )
                 }
             }
@@ -168,7 +169,9 @@ final class RequestRouter: ConnectionHandler, Sendable {
                 if key == .apiVersions { return try answerFutureApiVersions(frame, connection) }
                 let served = "\(route.versions.lowerBound) to \(route.versions.upperBound)"
                 return reject(
-                    connection, "a request of \(key) version \(version), served are \(served)")
+                    connection,
+                    "a request of \(key) version \(version), but the supported versions are \(served)"
+                )
             }
             let header = try RequestHeader(key, version, restFrom: &reader)
             if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
@@ -225,7 +228,7 @@ final class RequestRouter: ConnectionHandler, Sendable {
     }
 
     private static func unserved(_ key: APIKey) -> String {
-        "a request of an API that is not served: \(key)"
+        "a request of an unsupported API: \(key)"
     }
 
     func closed(_ connection: any Connection, reason: String) {

@@ -102,7 +102,7 @@ extension ConfigurationValues {
         // Else everybody whom some public authority knows would be let in.
         if side.isServer, settings.clientCertificate != .none, settings.trusted == nil {
             throw TLSUnavailable(
-                "ssl.client.auth asks for certificates: name those who sign them in ssl.truststore.location"
+                "ssl.client.auth requires a truststore: set ssl.truststore.location"
             )
         }
         try settings.limit(

@@ -60,7 +60,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         self.strangers = strangers
         if let oldest = strangers.add(connection) {
             oldest.loop.execute {
-                router.reject(oldest, "too many connections have not said who they are")
+                router.reject(oldest, "too many connections have not authenticated")
             }
         }
         state =
@@ -72,8 +72,8 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         _ = connection.loop.schedule(at: end) { [weak self, weak connection] in
             guard let self, let connection, identity == nil else { return }
             // Controllers and load balancers connect only to see that this process lives.
-            if !hasSpoken { return connection.close("it has said nothing") }
-            router.reject(connection, "it has not said who it is")
+            if !hasSpoken { return connection.close("it has sent no request") }
+            router.reject(connection, "it has not authenticated")
         }
     }
 
@@ -119,7 +119,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
             if let identity, case .known = state {
                 if let end = identity.end, connection.loop.now >= end {
                     return router.reject(
-                        connection, "the login of \(identity.principal) has run out")
+                        connection, "the session of \(identity.principal) has expired")
                 }
                 if isDeleted(identity) {
                     return router.reject(connection, "\(identity.principal) was deleted")
@@ -184,7 +184,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
                 response.sessionLifetimeMs = answer.lifetime
             } else {
                 response.errorCode = ErrorCode.saslAuthenticationFailed.rawValue
-                response.errorMessage = "Authentication failed: the credentials were refused."
+                response.errorMessage = "Authentication failed: invalid credentials."
             }
             call.answer(response)
         }
@@ -230,7 +230,8 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     ) throws(LoginRefused) {
         if let identity, identity.principal != principal || identity.mechanism != mechanism {
             throw LoginRefused(
-                "it was \(identity.principal), and wants to go on as \(principal) by \(mechanism)")
+                "it authenticated as \(identity.principal), and tried to re-authenticate as \(principal) with \(mechanism)"
+            )
         }
         // Logins cost more than requests, and no quota counts them.
         let now = connection.loop.now

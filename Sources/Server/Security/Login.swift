@@ -54,7 +54,7 @@ enum Login: Sendable {
             let known = users?.password(of: login.user)
             let isRight = (known ?? Secret("\0")).matches(login.password)
             guard isRight, known != nil else {
-                throw LoginRefused("'\(login.user)' is unknown, or has another password")
+                throw LoginRefused("'\(login.user)' is unknown, or the password is wrong")
             }
             return .success(user: login.user, .empty)
         case .scram(var server):

@@ -218,7 +218,8 @@ final class MarkerDelivery: @unchecked Sendable {
                 log(
                     .warn,
                     "\(partition) refuses to end the transaction of "
-                        + "'\(parcel.order.transactionalID)': another coordinator has (\(code))")
+                        + "'\(parcel.order.transactionalID)': another coordinator has taken over "
+                        + "(\(code))")
             }
         }
         if !done.isEmpty { report(done, parcel) }

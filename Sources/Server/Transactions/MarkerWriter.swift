@@ -70,7 +70,7 @@ struct MarkerWriter: Sendable {
         let partition = try cluster.partition(id.topic, id.partition.rawValue)
         if id.topic == CoordinatorTopic.offsets {
             guard let driver = groups.driver(ofPartition: id.partition) else {
-                throw Refusal(.notCoordinator, "the groups of \(id) are not here yet")
+                throw Refusal(.notCoordinator, "the groups of \(id) are not loaded yet")
             }
             return { driver.appendMarker(batch, marker, $0) }
         }

@@ -84,7 +84,8 @@ struct ProduceProofs: Sendable {
     func write(_ header: RecordBatchHeader, at place: Place) throws(Refusal) -> TransactionalWrite {
         guard let proof = known[place.topic][place.part] else {
             // It came here since: the client asks again, and then its coordinator is asked, too.
-            throw Refusal(.notLeaderOrFollower, "the partition was not led here a moment ago")
+            throw Refusal(
+                .notLeaderOrFollower, "this broker has only just become the partition's leader")
         }
         return TransactionalWrite(
             by: TransactionalWriter(header), try proof.get(),

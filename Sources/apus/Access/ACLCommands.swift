@@ -43,7 +43,7 @@ struct ACLAdd: ClusterCommand {
     static let help = """
         usage: apus acl add OPTION...
 
-        Adds access rules and prints them. A denial counts over a permission.
+        Adds access rules and prints them. Deny takes precedence over allow.
 
         \(ACLSelection.help)
 
@@ -60,15 +60,17 @@ struct ACLAdd: ClusterCommand {
         rules = try ACLSelection(options, pattern: .literal).rules
         for rule in rules {
             if rule.principal == nil {
-                throw UsageError(reason: "for whom? Add --allow User:NAME or --deny User:NAME")
+                throw UsageError(
+                    reason: "no principal given; add --allow User:NAME or --deny User:NAME")
             }
             guard let name = rule.name else {
                 throw UsageError(
-                    reason: "on what? Add --topic, --group, --transactional-id or --cluster")
+                    reason:
+                        "no resource given; add --topic, --group, --transactional-id or --cluster")
             }
             if rule.operation == .any {
                 throw UsageError(
-                    reason: "to do what? Add --producer, --consumer or --operation NAME")
+                    reason: "no operation given; add --producer, --consumer or --operation NAME")
             }
             if name.hasSuffix("*"), name != "*" {
                 throw UsageError(
@@ -109,7 +111,7 @@ struct ACLRemove: ClusterCommand {
         filters = try ACLSelection(options, pattern: .literal).rules
         executes = options.has("--execute")
         if filters.contains(where: { $0.name == nil && $0.principal == nil }) {
-            throw UsageError(reason: "which rules? Add a principal or a resource")
+            throw UsageError(reason: "no filter given; add a principal or a resource")
         }
     }
 
@@ -118,7 +120,7 @@ struct ACLRemove: ClusterCommand {
             try await executes
             ? session.admin.removeACLs(matching: filters) : session.acls(matching: filters)
         if rules.isEmpty {
-            throw ClientError.invalid("no rule matches; apus acl list shows which there are")
+            throw ClientError.invalid("no rule matches; apus acl list shows all rules")
         }
         session.write(rules)
         if !executes { session.writeDryRun("removes these") }

@@ -7,12 +7,12 @@ struct ACLSelection {
                                   User:NAME, or 'User:*' for all; may be repeated
           --topic NAME, --group NAME, --transactional-id NAME, --cluster
                                   the resource; '*' for all; may be repeated
-          --prefixed              NAME is the beginning of names
+          --prefixed              NAME is a prefix
           --producer              Write, Describe and Create on the topic; Write and
                                   Describe on the transactional id
           --consumer              Read and Describe on the topic, Read on the group
           --operation NAME        Read, Write, Alter, All, ...; may be repeated
-          --host ADDRESS          where the client comes from
+          --host ADDRESS          the client's address
         """
 
     static let options = [

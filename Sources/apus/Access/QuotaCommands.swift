@@ -18,7 +18,7 @@ struct QuotaList: ClusterCommand {
         usage: apus quota list [WHO]
 
         WHO is --user NAME, --client-id NAME, both, or --ip ADDRESS. --default-user,
-        --default-client-id and --default-ip mean each one without a quota of its own.
+        --default-client-id and --default-ip apply to those without their own quota.
 
           $ apus quota list --user alice
 
@@ -54,8 +54,8 @@ struct QuotaSet: ClusterCommand {
         usage: apus quota set WHO NAME=VALUE...
 
         WHO is --user NAME, --client-id NAME, both, or --ip ADDRESS. --default-user,
-        --default-client-id and --default-ip mean each one without a quota of its own.
-        Each broker counts for itself.
+        --default-client-id and --default-ip apply to those without their own quota.
+        Quotas apply per broker.
 
           producer_byte_rate, consumer_byte_rate
                                   bytes a second: 500000, 10MB, 1.5MiB
@@ -96,7 +96,7 @@ struct QuotaUnset: ClusterCommand {
         usage: apus quota unset WHO NAME...
 
         WHO is --user NAME, --client-id NAME, both, or --ip ADDRESS. --default-user,
-        --default-client-id and --default-ip mean each one without a quota of its own.
+        --default-client-id and --default-ip apply to those without their own quota.
 
           $ apus quota unset --user alice producer_byte_rate
 
@@ -129,7 +129,7 @@ private struct QuotaChange {
         }
         if entity["ip"] != nil, entity.count > 1 {
             throw UsageError(
-                reason: "an address does not go with a user or a client id; leave one out")
+                reason: "an address cannot be combined with a user or a client id")
         }
         return entity
     }
@@ -137,7 +137,9 @@ private struct QuotaChange {
     init(_ options: Options, _ values: [(name: String, value: Double?)]) throws(UsageError) {
         entity = try Self.entity(options)
         self.values = values
-        if entity.isEmpty { throw UsageError(reason: "for whom? Add --user, --client-id or --ip") }
+        if entity.isEmpty {
+            throw UsageError(reason: "no entity given; add --user, --client-id or --ip")
+        }
         let names =
             entity["ip"] != nil
             ? ["connection_creation_rate"]

@@ -38,7 +38,7 @@ struct UserSet: ClusterCommand {
         usage: apus user set USER [OPTION]...
 
         Creates a user or changes the password. It asks for the password on a terminal,
-        and else takes the first line of standard input.
+        or reads the first line of standard input.
 
           --password-file FILE    takes the first line of this file instead
           --mechanism NAME        SCRAM-SHA-256 or SCRAM-SHA-512; default both
@@ -143,7 +143,7 @@ struct UserDelete: ClusterCommand {
         }
         if found.isEmpty {
             throw ClientError.invalid(
-                "user \"\(user)\" has no such password; apus user list shows which there are")
+                "user \"\(user)\" has no such credential; apus user list shows all credentials")
         }
         for credential in found where executes { try await session.admin.delete(credential) }
         session.write(found)

@@ -25,10 +25,10 @@ extension ClientError {
     /// What to do about it with `apus`; nil if the error says so itself, or nothing is known.
     private var advice: String? {
         switch self {
-        case .missing(.topic): "apus topic list shows which there are"
-        case .missing(.partition): "apus topic describe shows which there are"
-        case .missing(.group): "apus group list shows which there are"
-        case .missing(.transaction): "apus transaction list shows which there are"
+        case .missing(.topic): "apus topic list shows all topics"
+        case .missing(.partition): "apus topic describe shows its partitions"
+        case .missing(.group): "apus group list shows all groups"
+        case .missing(.transaction): "apus transaction list shows all transactional ids"
         case .loginFailed: "--command-config FILE names the settings"
         case .timedOut: "apus cluster shows whether it is healthy"
         case .refused(let refusal): ErrorCode(rawValue: refusal.code)?.advice
@@ -43,16 +43,16 @@ extension ErrorCode {
         case .topicAlreadyExists: "choose another name, or add --if-not-exists"
         case .invalidPartitions: "apus topic describe shows how many it has"
         case .invalidReplicationFactor, .brokerNotAvailable, .brokerIdNotRegistered:
-            "apus broker list shows which brokers there are"
+            "apus broker list shows all brokers"
         case .invalidConfig: "apus config get --all shows names and values"
         case .messageTooLarge: "raise the topic's max.message.bytes, or lower --batch-size"
-        case .offsetOutOfRange: "apus topic describe shows which offsets there are"
+        case .offsetOutOfRange: "apus topic describe shows the valid offsets"
         case .notEnoughReplicas, .leaderNotAvailable: "apus cluster shows what is wrong"
-        case .topicAuthorizationFailed: "an operator allows it with apus acl add --topic"
-        case .groupAuthorizationFailed: "an operator allows it with apus acl add --group"
-        case .clusterAuthorizationFailed: "an operator allows it with apus acl add --cluster"
+        case .topicAuthorizationFailed: "an operator can allow it with apus acl add --topic"
+        case .groupAuthorizationFailed: "an operator can allow it with apus acl add --group"
+        case .clusterAuthorizationFailed: "an operator can allow it with apus acl add --cluster"
         case .transactionalIdAuthorizationFailed:
-            "an operator allows it with apus acl add --transactional-id"
+            "an operator can allow it with apus acl add --transactional-id"
         case .securityDisabled: "set authorizer.class.name on every node"
         default: nil
         }

@@ -54,7 +54,7 @@ extension BootstrapServers {
             let scheme = text.prefix { $0 != ":" } + "://"
             let advice =
                 text.hasPrefix(scheme)
-                ? "; leave out \(scheme)" : ", or several with commas between"
+                ? "; leave out \(scheme)" : ", or several separated by commas"
             throw UsageError(reason: "\(origin) \(text): HOST:PORT expected\(advice)")
         }
         self = servers

@@ -22,11 +22,11 @@ enum ClusterOptions {
                                   where the cluster is; else as --command-config,
                                   KAFKA_BOOTSTRAP_SERVERS or the profile says, else
                                   127.0.0.1:9092
-          --command-config FILE   client settings in Kafka's words, for TLS and logins;
+          --command-config FILE   a Kafka client properties file, for TLS and SASL;
                                   else the profile, ~/.config/apus/client.properties
           --timeout T             how long it may take: 500ms, 30s; default 1m
           --wait                  waits that long for a broker that is starting
-          --json                  JSON objects, one a line, instead of a table
+          --json                  JSON objects, one per line, instead of a table
 
         Exit codes: 0 done; 1 refused, or a part failed; 2 wrong command line; 3 the
         cluster cannot be reached.
@@ -128,7 +128,7 @@ extension Options {
     func node() throws(UsageError) -> BrokerID {
         let text = try operand("node")
         guard let id = Int32(text), id >= 0 else {
-            throw UsageError(reason: "\(text): the id of a node expected")
+            throw UsageError(reason: "\(text): a node id expected")
         }
         return BrokerID(id)
     }

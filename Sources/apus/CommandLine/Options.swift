@@ -122,7 +122,7 @@ struct Options {
     /// Throws if `name` is given together with one of `others`.
     func refuse(_ name: String, with others: String...) throws(UsageError) {
         guard has(name), let other = others.first(where: has) else { return }
-        throw UsageError(reason: "\(name) does not go with \(other); leave one out")
+        throw UsageError(reason: "\(name) cannot be combined with \(other)")
     }
 
     func text(_ name: String) -> String? { values[name]?.first }

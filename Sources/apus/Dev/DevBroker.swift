@@ -76,7 +76,7 @@ struct DevBroker {
             {
                 return String(address)
             }
-            if hasEnded { throw .because(lastWords() ?? "the broker ended without a word") }
+            if hasEnded { throw .because(lastWords() ?? "the broker exited without a message") }
             if case .stop(let signal, _)? = signals.next(atMost: 1) {
                 throw .stopped(signal: signal)
             }

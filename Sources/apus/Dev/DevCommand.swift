@@ -78,7 +78,7 @@ struct DevCommand {
         Starts a broker on a free port with an empty directory, runs the command, and
         removes both when it has ended. The command finds the broker's address in the
         variable KAFKA_BOOTSTRAP_SERVERS; apus and kcat look there by themselves. It
-        runs the brokerd that lies beside apus, else the one on PATH.
+        runs the brokerd next to apus, or else the one on PATH.
 
           --override KEY=VALUE    a setting of the broker; may be repeated
           --log FILE              keeps the broker's log
@@ -89,7 +89,7 @@ struct DevCommand {
           $ apus dev --override auto.create.topics.enable=false -- make check
 
         The exit code is the command's, or: 1 the broker did not start; 2 wrong command
-        line; 126 the command cannot be run; 127 there is none of that name.
+        line; 126 the command cannot be run; 127 the command was not found.
 
         """
 }

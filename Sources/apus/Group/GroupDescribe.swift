@@ -6,7 +6,7 @@ struct GroupDescribe: ClusterCommand {
     static let help = """
         usage: apus group describe GROUP...|--all
 
-        Shows members, what they read, committed offsets, ends and lag.
+        Shows members, assignments, committed offsets, end offsets and lag.
 
           $ apus group describe billing
 
@@ -102,7 +102,7 @@ struct GroupDescribe: ClusterCommand {
                 continue
             }
             let line =
-                "\(entry.partition): an open transaction holds consumers of committed records at \(held)"
+                "\(entry.partition): an open transaction blocks read_committed consumers at \(held)"
             output.write(line.printable + "\n")
         }
     }

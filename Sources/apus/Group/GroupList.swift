@@ -11,7 +11,7 @@ struct GroupList: ClusterCommand {
           --state STATE           only those in this state: Stable, Empty, ...
           --sort COLUMN           by a column's name; the largest number first
           --human                 rounds: 1.2M, 3.4 GiB
-          --watch                 again every two seconds
+          --watch                 refreshes every two seconds
 
           $ apus group list --sort lag --watch
 

@@ -11,14 +11,14 @@ struct GroupResetOffsets: ClusterCommand {
           --topic TOPIC[:PARTITIONS]
                                   partitions as in 0,2,5-7; may be repeated
           --all-topics            all partitions for which it has offsets
-          --to-earliest           the first record there is
+          --to-earliest           the earliest record
           --to-latest             after the last record
           --to-offset N           this offset
-          --shift-by N            so many records on, or back if N is below zero
+          --shift-by N            N records forward, or back if N is negative
           --to-datetime T         the first record from T on: 2024-05-01T10:30:00Z, or
                                   milliseconds
           --by-duration D         the first record of the last 90s, 15m, 1h, 7d
-          --execute               does it; without it nothing is changed
+          --execute               applies the change; the default is a dry run
 
           $ apus group reset-offsets billing --all-topics --by-duration 1h
 
@@ -176,7 +176,7 @@ struct GroupResetOffsets: ClusterCommand {
 
     private func ending(_ plan: ResetPlan, stored: Int) -> String {
         if !plan.failures.isEmpty {
-            return "nothing was changed, as not all partitions could be asked"
+            return "nothing was changed, because some partitions could not be queried"
         }
         if !executes {
             return "nothing was changed; the same command with --execute stores these offsets"
@@ -185,7 +185,7 @@ struct GroupResetOffsets: ClusterCommand {
         if stored < plan.steps.count {
             return "\(stored) of \(plan.steps.count.counted("offset")) stored"
         }
-        return "done: group \(group.printable) goes on from there"
+        return "done: group \(group.printable) will continue from these offsets"
     }
 
     private func write(_ step: OffsetReset, isStored: Bool, _ output: Output) {

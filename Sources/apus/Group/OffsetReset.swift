@@ -25,7 +25,7 @@ enum ResetTarget: Equatable {
             given.append(.offset(offset))
         }
         if let count = try options.value(
-            "--shift-by", expecting: "a number, below zero to go back", { Int64($0) })
+            "--shift-by", expecting: "a number, negative to move back", { Int64($0) })
         {
             given.append(.shift(count))
         }
@@ -37,7 +37,7 @@ enum ResetTarget: Equatable {
         if let length = try options.timeSpan("--by-duration") { given.append(.ago(length)) }
         guard let target = given.first, given.count == 1 else {
             let names = Self.options.map(\.name).joined(separator: ", ")
-            throw UsageError(reason: "where to? Exactly one of \(names)")
+            throw UsageError(reason: "no target given; use exactly one of \(names)")
         }
         self = target
     }
@@ -80,14 +80,14 @@ struct OffsetReset {
         case .time, .ago:
             guard let found = known.found else {
                 new = known.end
-                note = "no record that late: the end"
+                note = "no record after that time: the end"
                 return
             }
             wanted = found
         }
         if wanted < known.start {
             new = known.start
-            note = "the first there is"
+            note = "the earliest offset"
         } else if wanted > known.end {
             new = known.end
             note = "after the last"

@@ -37,14 +37,14 @@ struct ResetPlan {
     private static func offset(_ partition: TopicPartition, _ places: Places) throws -> Offset {
         guard let offset = try place(partition, places) else {
             throw ClientError.invalid(
-                "the leader of partition \(partition) does not say where it begins and ends")
+                "the leader of partition \(partition) did not return its offsets")
         }
         return offset
     }
 
     private static func place(_ partition: TopicPartition, _ places: Places) throws -> Offset? {
         guard let answer = places[partition] else {
-            throw ClientError.invalid("nobody answered for partition \(partition)")
+            throw ClientError.invalid("no response for partition \(partition)")
         }
         return try answer.get()
     }

@@ -15,13 +15,13 @@ struct DumpFilter {
     ]
 
     init(_ options: Options) throws(UsageError) {
-        offsets = try Self.range(options, "offset", "a number from 0 on", offsets) { text in
+        offsets = try Self.range(options, "offset", "a non-negative number", offsets) { text in
             Int64(text).flatMap { $0 >= 0 ? Offset($0) : nil }
         }
         times = try Self.range(
             options, "time", UTCTime.expected, times, UTCTime.parse)
         topic = options.text("--topic")
-        partition = try options.value("--partition", expecting: "a number from 0 on") { text in
+        partition = try options.value("--partition", expecting: "a non-negative number") { text in
             Int32(text).flatMap { $0 >= 0 ? PartitionIndex($0) : nil }
         }
     }
@@ -34,7 +34,7 @@ struct DumpFilter {
         let to = try options.value("--to-\(what)", expecting: expected, parse)
         let (low, high) = (from ?? all.lowerBound, to ?? all.upperBound)
         guard low <= high else {
-            throw UsageError(reason: "--from-\(what) lies after --to-\(what)")
+            throw UsageError(reason: "--from-\(what) is after --to-\(what)")
         }
         return low...high
     }

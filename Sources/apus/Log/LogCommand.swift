@@ -56,16 +56,16 @@ enum LogCommand {
     static let dumpHelp = """
         usage: apus log dump [OPTION]... PATH...
 
-        Prints records, one a line. Exit code 1 if something could not be read.
+        Prints records, one per line. Exit code 1 if something could not be read.
 
-          --json                  one object a record: offset, timestamp, key, value,
+          --json                  one object per record: offset, timestamp, key, value,
                                   headers as [name, value] pairs. Bytes are a string if
                                   they are UTF-8, else {"base64": ...}. topic and
                                   partition come first if PATH is a log directory, or
                                   there are several. Records of the metadata log have
                                   type, version and data instead of a value
           --from-offset N, --to-offset N
-                                  records from N on, up to and with N
+                                  the first and last offset, inclusive
           --from-time T, --to-time T
                                   the same by time: milliseconds since 1970,
                                   2024-05-01, or 2024-05-01T10:30:00.000Z
@@ -83,10 +83,10 @@ enum LogCommand {
         usage: apus log verify [OPTION]... PATH...
 
         Checks every checksum, batch, record, index, snapshot and checkpoint. Exit code
-        0 sound; 1 damaged: what had been synced is wrong or gone; 3 unclean: recovery
+        0 sound; 1 damaged: synced data is corrupt or missing; 3 unclean: recovery
         is due, and will lose nothing that had been synced.
 
-          --json                  one object a finding
+          --json                  one object per finding
           --compacted             offsets may be missing anywhere
 
           $ apus log verify apus-data
@@ -96,9 +96,9 @@ enum LogCommand {
     static let statHelp = """
         usage: apus log stat [OPTION]... PATH...
 
-        Counts by the headers of the batches. Exit code 1 if a log stops making sense.
+        Counts from the batch headers. Exit code 1 if a log cannot be parsed.
 
-          --json                  one object a partition, then one with the totals
+          --json                  one object per partition, then one with the totals
 
           $ apus log stat apus-data
 

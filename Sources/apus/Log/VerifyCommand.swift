@@ -78,7 +78,7 @@ private struct FindingForm {
             case .success: "sound"
             case .unclean: "unclean: recovery is due, and will lose nothing that had been synced"
             case .damaged: "damaged"
-            default: "not all could be looked at"
+            default: "some files could not be checked"
             }
         output.write(
             "\(verdict) (\(counts.logs) logs, \(counts.segments) segments, \(counts.batches) "

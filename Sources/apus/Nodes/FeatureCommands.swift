@@ -18,7 +18,7 @@ struct FeatureList: ClusterCommand {
     static let help = """
         usage: apus feature list
 
-        Shows the level of each feature, and those that the broker could work at.
+        Shows the level of each feature, and the levels that the broker supports.
 
           $ apus feature list --json
 
@@ -61,10 +61,10 @@ struct FeatureUpgrade: ClusterCommand {
     static let help = """
         usage: apus feature upgrade NAME=LEVEL... [--dry-run]
 
-        Raises all features that are named, or none. Every node has to know the level.
+        Raises all features that are named, or none. Every node must support the level.
         A level of metadata.version may be a release of Kafka.
 
-          --dry-run               only asks whether it could be done
+          --dry-run               only validates the change
 
           $ apus feature upgrade metadata.version=4.1
 
@@ -88,9 +88,9 @@ struct FeatureDowngrade: ClusterCommand {
 
         Lowers all features that are named, or none.
 
-          --dry-run               only asks whether it could be done
-          --unsafe                also if the cluster forgets something by it, where it
-                                  offers that
+          --dry-run               only validates the change
+          --unsafe                allows a downgrade that loses metadata, if the
+                                  cluster supports it
 
           $ apus feature downgrade group.version=0 --dry-run
 

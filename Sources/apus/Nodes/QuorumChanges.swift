@@ -38,8 +38,8 @@ struct QuorumRemove: ClusterCommand {
     static let help = """
         usage: apus quorum remove ID
 
-        A voter loses its vote: one that is gone for good, or whose disk was replaced,
-        before it is added again.
+        Removes a voter that is gone for good, or one whose disk was replaced, so that
+        it can be added again.
 
           $ apus quorum remove 2
 
@@ -63,7 +63,7 @@ struct QuorumRemove: ClusterCommand {
 extension ClusterSession {
     fileprivate func writeVoter(_ node: BrokerID, isVoter: Bool) {
         guard usesJSON else {
-            let state = isVoter ? "votes" : "has no vote any more"
+            let state = isVoter ? "votes" : "is no longer a voter"
             return output.write("node \(node) \(state) in the metadata quorum\n")
         }
         var object = JSONObject(output)

@@ -18,7 +18,7 @@ struct QuorumStatus: ClusterCommand {
     static let help = """
         usage: apus quorum status
 
-        Shows who leads the metadata quorum, and how far each voter and observer is.
+        Shows the quorum's leader, and the progress of each voter and observer.
 
           $ apus quorum status --json
 

@@ -6,16 +6,16 @@ struct PartitionReassign: ClusterCommand {
     static let help = """
         usage: apus partition reassign [TOPIC[:PARTITIONS]]... OPTION...
 
-        Gives partitions other replicas. Without topics: all partitions.
+        Reassigns replicas. Without topics it applies to all partitions.
 
           --drain BROKER          moves all replicas off a broker; may be repeated
-          --to BROKER,...         only these brokers are to have replicas
-          --replicas N            so many replicas each
+          --to BROKER,...         places replicas on these brokers only
+          --replicas N            the new replication factor
           --balance               evens out replicas and leaders, as after a broker was
                                   added
           --file FILE             the JSON file that kafka-reassign-partitions.sh takes
-          --cancel                takes back what is under way
-          --execute               does it; without it nothing is changed
+          --cancel                cancels reassignments in progress
+          --execute               applies the change; the default is a dry run
 
           $ apus partition reassign --drain 3
 
@@ -62,14 +62,14 @@ struct PartitionReassign: ClusterCommand {
         default:
             throw UsageError(
                 reason:
-                    "how? --drain, --to, --replicas, --balance, or some of them; or --file FILE alone; or --cancel"
+                    "no change given; use any of --drain, --to, --replicas and --balance; or --file FILE alone; or --cancel"
             )
         }
     }
 
     private static func broker(_ text: String, _ option: String) throws(UsageError) -> BrokerID {
         guard let number = Int32(text), number >= 0 else {
-            throw UsageError(reason: "\(option) \(text): the number of a broker expected")
+            throw UsageError(reason: "\(option) \(text): a broker id expected")
         }
         return BrokerID(number)
     }
@@ -175,6 +175,6 @@ extension ReassignmentPlan {
             begun.counted("partition")
                 + (cancels
                     ? " as before\n"
-                    : " on the way; apus partition reassignments shows what is left\n"))
+                    : " in progress; apus partition reassignments shows what is left\n"))
     }
 }

@@ -20,7 +20,7 @@ enum ReassignmentFile {
         }
         guard let entries = content["partitions"]?.elements else {
             throw .invalid(
-                "\(path): a list of \"partitions\" is expected, as Kafka's tools have it")
+                "\(path): a list of \"partitions\" is expected, as in Kafka's reassignment files")
         }
         var targets: [TopicPartition: [BrokerID]] = [:]
         for (number, entry) in entries.enumerated() {
@@ -33,18 +33,18 @@ enum ReassignmentFile {
             let replicas = listed.compactMap(\.index).map { BrokerID($0) }
             let id = TopicPartition(topic: topic, partition: PartitionIndex(index))
             guard replicas.count == listed.count else {
-                throw .invalid("\(path): the replicas of \(id) are not all numbers of brokers")
+                throw .invalid("\(path): the replicas of \(id) must be broker ids")
             }
             guard Set(replicas).count == replicas.count else {
-                throw .invalid("\(path): a broker is there twice among the replicas of \(id)")
+                throw .invalid("\(path): the replicas of \(id) list a broker twice")
             }
             let places = entry["log_dirs"]?.elements ?? []
             guard places.allSatisfy({ $0 == .string("any") }) else {
                 throw .invalid(
-                    "\(path): log_dirs of \(id): only \"any\" can be done, the broker chooses")
+                    "\(path): log_dirs of \(id): only \"any\" is supported")
             }
             guard targets.updateValue(replicas, forKey: id) == nil else {
-                throw .invalid("\(path): partition \(id) is there twice")
+                throw .invalid("\(path): partition \(id) is listed twice")
             }
         }
         return targets

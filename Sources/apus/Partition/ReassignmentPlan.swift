@@ -89,7 +89,7 @@ extension [BrokerDescription] {
     /// Throws for one of `named` that is not among them.
     func check(_ named: Set<BrokerID>) throws(ClientError) {
         guard let unknown = named.subtracting(map(\.id)).min() else { return }
-        throw .invalid("broker \(unknown) is not registered; apus broker list shows who is")
+        throw .invalid("broker \(unknown) is not registered; apus broker list shows all brokers")
     }
 }
 

@@ -8,8 +8,8 @@ struct ConsumeCommand: ClusterCommand {
     static let help = """
         usage: apus consume TOPIC... [OPTION]...
 
-        Prints the values of records, one a line, up to where the topics end now. TOPIC
-        may be a pattern as for files, which is matched once, at the start.
+        Prints record values, one per line, up to the topics' current end. TOPIC
+        may be a glob pattern, which is matched once, at the start.
 
           -o, --from PLACE        earliest, latest, an offset, -N for the last N
                                   offsets of each partition, an age such as 15m, or a
@@ -18,8 +18,8 @@ struct ConsumeCommand: ClusterCommand {
           -p, --partition N       only this one; may be repeated
           -c, --max N             stops after N records
           --exactly N             waits for N records, and fails after --timeout
-          --follow                goes on with what comes, also after a broker was away
-                                  for less than --timeout
+          --follow                waits for new records, and survives broker outages
+                                  shorter than --timeout
           --by-time               merges the partitions by their records' timestamps
           --grep TEXT             only records with TEXT in key, value or a header
           --committed             no records of open or aborted transactions
@@ -91,7 +91,7 @@ struct ConsumeCommand: ClusterCommand {
         start = try options.place("--from") ?? .query(skipsOld ? .latest : .earliest)
         partitions = try options.texts("--partition").map { text throws(UsageError) in
             guard let number = Int32(text), number >= 0 else {
-                throw UsageError(reason: "--partition \(text): a number from 0 on expected")
+                throw UsageError(reason: "--partition \(text): a non-negative number expected")
             }
             return PartitionIndex(number)
         }
@@ -132,7 +132,8 @@ struct ConsumeCommand: ClusterCommand {
             session.output.flush()
             if needsLimit, session.cluster.clock.monotonic() > session.deadline {
                 throw ClientError.invalid(
-                    "\(shown) of \(limit.text) records came in time; --timeout allows for more")
+                    "\(shown) of \(limit.text) records arrived in time; raise --timeout to wait longer"
+                )
             }
         }
         return .success
@@ -152,7 +153,7 @@ struct ConsumeCommand: ClusterCommand {
             }
             if found.isEmpty {
                 throw ClientError.invalid(
-                    "no topic matches \(pattern); write patterns as for files, such as 'orders-*'")
+                    "no topic matches \(pattern); use a glob pattern, such as 'orders-*'")
             }
             names.formUnion(found.map(\.name))
         }

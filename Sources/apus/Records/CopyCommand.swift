@@ -16,11 +16,11 @@ struct CopyCommand: ClusterCommand {
           --to HOST:PORT          the target's cluster; else the source's
           --to-config FILE        client settings for the target's cluster
           --from PLACE            as for consume; default earliest
-          --follow                goes on with what comes
-          --append                also if the target has records already
+          --follow                keeps copying new records
+          --append                copies even if the target already has records
           -z, --compression CODEC
                                   none, gzip, snappy, lz4 or zstd; default none
-          --batch-size BYTES      a batch goes out at this size; default 262144
+          --batch-size BYTES      a batch is sent at this size; default 262144
 
           $ apus copy orders orders-backup
           $ apus copy orders -b old-kafka:9092 --to localhost:9092 -z zstd
@@ -83,7 +83,8 @@ struct CopyCommand: ClusterCommand {
             try await prepareTarget(in: cluster, like: known, session) == partitions.count
         if !keepsPartitions {
             session.note(
-                "topic \"\(target)\" has another number of partitions: records are placed by key")
+                "topic \"\(target)\" has a different number of partitions: records are placed by key"
+            )
         }
         var read = try await PartitionRead(
             partitions, from: start, follows: follows, readsCommitted: true, session.admin)
@@ -137,7 +138,7 @@ struct CopyCommand: ClusterCommand {
         let ends = try await RecordPlace.query(.latest).offsets(of: existing.partitionIDs, admin)
         guard appends || starts == ends else {
             throw ClientError.invalid(
-                "topic \"\(target)\" has records already; add --append to copy after them")
+                "topic \"\(target)\" already has records; add --append to copy after them")
         }
         return existing.partitions.count
     }

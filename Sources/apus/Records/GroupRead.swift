@@ -97,7 +97,7 @@ struct GroupRead {
         for (partition, offset) in assignment.lost.sorted(by: { $0.key < $1.key }) {
             let position = assignment.positions[partition] ?? .zero
             tell(
-                "offset \(offset) of partition \(partition) is not there any more; reads from "
+                "offset \(offset) of partition \(partition) no longer exists; reading from "
                     + "\(position)", session)
         }
         let topics = Dictionary(grouping: assignment.positions.keys.sorted(), by: \.topic).map {
@@ -106,7 +106,8 @@ struct GroupRead {
         }
         let share =
             topics.isEmpty
-            ? "no partition: others read them all" : topics.sorted().joined(separator: " and ")
+            ? "no partition: all are assigned to other members"
+            : topics.sorted().joined(separator: " and ")
         tell(
             "generation \(assignment.generation), member \(assignment.memberID) reads \(share)",
             session)

@@ -7,9 +7,9 @@ struct ProduceCommand: ClusterCommand {
     static let help = """
         usage: apus produce TOPIC [OPTION]...
 
-        Each line of standard input becomes a record. A broker that restarts is waited
-        for, up to --timeout after a record was read (here by default 2m). With --acks
-        all, what is sent again is written once.
+        Each line of standard input becomes a record. If a broker restarts, records are
+        retried for up to --timeout after they were read (here 2m by default). With
+        --acks all, retries create no duplicates.
 
           -K, --key-separator TEXT
                                   a line is key, TEXT, value; else it is the value
@@ -21,11 +21,11 @@ struct ProduceCommand: ClusterCommand {
                                   for each record; may be repeated
           -p, --partition N       else the key's own, as Kafka's clients choose it
           -v, --details           prints the partition and offset of each line
-          --acks 0|1|all          who must have a record: nobody, the leader, or all
-                                  replicas in sync; default all
+          --acks 0|1|all          waits for no replica, the leader, or all in-sync
+                                  replicas; default all
           -z, --compression CODEC
                                   none, gzip, snappy, lz4 or zstd; default none
-          --batch-size BYTES      a batch goes out at this size; default 262144
+          --batch-size BYTES      a batch is sent at this size; default 262144
           --linger T              or at this age; default 5ms
 
           $ echo 17:paid | apus produce orders -K : --details

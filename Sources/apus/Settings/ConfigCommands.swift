@@ -27,7 +27,9 @@ extension SettingOwner {
         if options.has("--all-brokers") { owners.append(.allBrokers) }
         if let group = options.text("--group") { owners.append(.group(group)) }
         guard owners.count == 1 else {
-            throw UsageError(reason: "whose? One of --topic, --broker, --all-brokers and --group")
+            throw UsageError(
+                reason: "no resource given; use one of --topic, --broker, --all-brokers and --group"
+            )
         }
         self = owners[0]
     }
@@ -63,7 +65,7 @@ struct ConfigGet: ClusterCommand {
             let meant = unknown.suggestion(among: known.map(\.name))
             throw ClientError.invalid(
                 "\(owner) has no setting called \(unknown)"
-                    + (meant.isEmpty ? "; --all shows which there are" : meant))
+                    + (meant.isEmpty ? "; --all shows all settings" : meant))
         }
         let shown = known.filter { setting in
             names.isEmpty ? showsAll || setting.source == .own : names.contains(setting.name)

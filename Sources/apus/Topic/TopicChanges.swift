@@ -9,7 +9,7 @@ struct TopicCreate: ClusterCommand {
           --partitions N, --replication-factor N
                                   else the cluster's defaults
           --config NAME=VALUE     a setting; may be repeated; times may have units
-          --if-not-exists         a topic that exists is no failure, and stays as it is
+          --if-not-exists         succeeds without changes if the topic exists
 
           $ apus topic create orders --partitions 6 --config retention.ms=7d
 
@@ -60,7 +60,7 @@ struct TopicCreate: ClusterCommand {
 
     private func writeExisting(_ session: ClusterSession) {
         guard session.usesJSON else {
-            return session.output.write("topic \(topic.name) exists already\n")
+            return session.output.write("topic \(topic.name) already exists\n")
         }
         var object = JSONObject(session.output)
         object.add("topic", topic.name)
@@ -75,7 +75,7 @@ struct TopicAlter: ClusterCommand {
     static let help = """
         usage: apus topic alter TOPIC OPTION...
 
-          --partitions N          so many in all; keys may go to other partitions then
+          --partitions N          the new total; keys may map to other partitions
           --config NAME=VALUE, --delete-config NAME
                                   may be repeated
           --replicas N            shows which brokers would get replicas, and does it
@@ -115,7 +115,8 @@ struct TopicAlter: ClusterCommand {
         if replicas != nil ? changesOthers : executes {
             throw UsageError(
                 reason:
-                    "--replicas, with or without --execute, stands alone: its plan is shown first")
+                    "--replicas cannot be combined with other changes, because its plan is shown first"
+            )
         }
     }
 

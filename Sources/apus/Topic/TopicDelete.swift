@@ -72,7 +72,7 @@ struct TopicDeleteRecords: ClusterCommand {
 
           --before PLACE          an offset, an age, a time, -N to keep the last N
                                   offsets, or latest for all records
-          --execute               does it; without it nothing is changed
+          --execute               applies the change; the default is a dry run
 
           $ apus topic delete-records orders --before 7d
           $ apus topic delete-records orders:0,2 --before 1500 --execute
@@ -89,7 +89,8 @@ struct TopicDeleteRecords: ClusterCommand {
         selections = try options.partitionSelections()
         if selections.isEmpty { throw UsageError(reason: "which TOPIC?") }
         guard let place = try options.place("--before") else {
-            throw UsageError(reason: "which records? Add --before PLACE; --before latest means all")
+            throw UsageError(
+                reason: "no position given; add --before PLACE, or --before latest for all records")
         }
         self.place = place
         executes = options.has("--execute")

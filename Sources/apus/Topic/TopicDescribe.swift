@@ -8,7 +8,7 @@ struct TopicDescribe: ClusterCommand {
 
         Shows a topic's settings, and leader, replicas and offsets of each partition.
 
-          --all-settings          those that hold for all topics, too
+          --all-settings          also shows inherited settings
 
           $ apus topic describe orders
 

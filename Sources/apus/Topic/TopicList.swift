@@ -10,11 +10,11 @@ struct TopicList: ClusterCommand {
         PER-MINUTE counts from the first record with a timestamp in the last minute,
         and LAG is that of the slowest group. A dash means not known.
 
-          --internal              the cluster's own topics, too
-          --names                 names only, one a line; asks the cluster far less
+          --internal              includes internal topics
+          --names                 names only, one per line; sends far fewer requests
           --sort COLUMN           by a column's name; the largest number first
           --human                 rounds: 1.2M, 3.4 GiB
-          --watch                 again every two seconds
+          --watch                 refreshes every two seconds
 
           $ apus topic list --sort size --human
 

@@ -9,7 +9,7 @@ struct TransactionAbort: ClusterCommand {
         Aborts open transactions, and fences their producers.
 
           --hanging               all that no coordinator knows
-          --execute               does it; without it nothing is changed
+          --execute               applies the change; the default is a dry run
 
           $ apus transaction abort billing --execute
 

@@ -6,7 +6,7 @@ struct TransactionDescribe: ClusterCommand {
     static let help = """
         usage: apus transaction describe ID...
 
-        Shows producer and timeout, since when the transaction is open, and where.
+        Shows a transaction's producer, timeout, start time and partitions.
 
           $ apus transaction describe billing
 

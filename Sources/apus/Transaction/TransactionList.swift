@@ -11,7 +11,7 @@ struct TransactionList: ClusterCommand {
           --state STATE           only those in this state: Ongoing, CompleteCommit,
                                   ...
           --hanging               instead: open transactions that no coordinator knows;
-                                  consumers of committed records wait for them
+                                  they block read_committed consumers
 
           $ apus transaction list --state Ongoing
 
@@ -35,7 +35,7 @@ struct TransactionList: ClusterCommand {
         states = state.map { [$0] } ?? []
         findsHanging = options.has("--hanging")
         if findsHanging, !states.isEmpty {
-            throw UsageError(reason: "--hanging and --state do not go together")
+            throw UsageError(reason: "--hanging and --state cannot be combined")
         }
     }
 

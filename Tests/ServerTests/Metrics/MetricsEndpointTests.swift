@@ -55,7 +55,7 @@ struct MetricsEndpointTests {
         }
         #expect(
             problem?.lines == [
-                "settings: metrics.listener=:9092 has a port that listeners has, too"
+                "settings: metrics.listener=:9092 uses a port that is also in listeners"
             ])
     }
 

@@ -147,8 +147,8 @@ extension GroupMembership {
                         topics: said.topics))
             } catch {
                 throw .invalid(
-                    "what member \(member.memberId) of group \"\(group)\" reads cannot be read: "
-                        + "\(error)")
+                    "the subscription of member \(member.memberId) of group \"\(group)\" "
+                        + "cannot be read: \(error)")
             }
         }
         return subscriptions
@@ -169,7 +169,7 @@ extension GroupMembership {
                 }
             }.sorted()
         } catch {
-            throw .invalid("what group \"\(group)\" gave this member cannot be read: \(error)")
+            throw .invalid("the assignment from group \"\(group)\" cannot be read: \(error)")
         }
     }
 }

@@ -56,7 +56,8 @@ extension ClassicGroup {
             try check(member: member, instance: instance)
             try check(generation: asked)
         } else if !isTransactional {
-            throw Refusal(.unknownMemberId, "The group has members, and this is none of them.")
+            throw Refusal(
+                .unknownMemberId, "The group is not empty, and the client is not a member.")
         }
         if isTransactional { return }
         if case .completing = phase {
@@ -85,7 +86,7 @@ extension ClassicGroup {
     /// Throws while the group's offsets must not be touched at all.
     func checkOffsetDeletion() throws(Refusal) {
         guard isEmpty || protocolType == Self.consumerType else {
-            throw Refusal(.nonEmptyGroup, "The group has members that are no consumers.")
+            throw Refusal(.nonEmptyGroup, "The group has members that are not consumers.")
         }
     }
 

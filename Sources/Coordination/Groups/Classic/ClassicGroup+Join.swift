@@ -47,7 +47,7 @@ extension ClassicGroup {
         _ member: ClassicMember, _ call: ShardCall, _ step: inout GroupStep
     ) throws(Refusal) {
         guard pending.count < Self.pendingLimit else {
-            throw Refusal(.groupMaxSizeReached, "\(pending.count) promised member ids are unused.")
+            throw Refusal(.groupMaxSizeReached, "\(pending.count) pending member ids are unused.")
         }
         let deadline = step.now.monotonic.adding(milliseconds: Int64(member.sessionTimeout))
         pending[member.id] = deadline
@@ -96,7 +96,7 @@ extension ClassicGroup {
             step.answer(call.ticket, .join(response))
         default:
             update(request.memberId, from: request, call, &step)
-            rebalance("member \(request.memberId) joins again", &step)
+            rebalance("member \(request.memberId) rejoined", &step)
         }
     }
 
@@ -166,14 +166,14 @@ extension ClassicGroup {
         else {
             throw Refusal(
                 .groupMaxSizeReached,
-                "The members of a group say at most \(Self.metadataLimit) bytes of themselves.")
+                "The members' metadata in one group is limited to \(Self.metadataLimit) bytes.")
         }
         if step.isMemoryUsedUp {
             let said = protocols.reduce(0) { $0 + $1.byteCount }
             guard said <= Self.modestMetadata else {
                 throw Refusal(
                     .groupMaxSizeReached,
-                    "The members of all groups say too much of themselves for this broker's memory."
+                    "The members' metadata of all groups exceeds this broker's memory limit."
                 )
             }
         }
@@ -186,7 +186,8 @@ extension ClassicGroup {
         }
         guard members.shareOne(of: protocols) else {
             throw Refusal(
-                .inconsistentGroupProtocol, "The member shares no protocol with all others.")
+                .inconsistentGroupProtocol,
+                "The member has no protocol in common with all other members.")
         }
     }
 }

@@ -46,7 +46,8 @@ extension ClassicGroup {
                 members.update(member) { $0.timer = known.deadline }
                 return step.setTimer(timer, at: known.deadline)
             }
-            step.note(.info, "group \(id): member \(member) was not heard of in time and is out")
+            step.note(
+                .info, "group \(id): member \(member) was removed because its session timed out")
             drop(member, &step)
             rebalance("member \(member) was lost", &step)
         }

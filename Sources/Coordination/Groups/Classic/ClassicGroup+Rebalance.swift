@@ -14,7 +14,7 @@ extension ClassicGroup {
     }
 
     mutating func prepareRebalance(_ reason: String, _ step: inout GroupStep) {
-        step.note(.info, "group \(id) rebalances after generation \(generation): \(reason)")
+        step.note(.info, "group \(id) is rebalancing after generation \(generation): \(reason)")
         switch phase {
         case .empty:
             let delay = step.settings.initialRebalanceDelay
@@ -48,7 +48,8 @@ extension ClassicGroup {
     private mutating func completeJoin(_ step: inout GroupStep) {
         for member in members.inOrder where !member.isStatic {
             if case .join = member.parked { continue }
-            step.note(.info, "group \(id): member \(member.id) did not join again and is out")
+            step.note(
+                .info, "group \(id): member \(member.id) was removed because it did not rejoin")
             drop(member.id, &step)
         }
         if !members.isEmpty && members.joining == 0 {

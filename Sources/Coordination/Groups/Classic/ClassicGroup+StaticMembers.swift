@@ -31,7 +31,7 @@ extension ClassicGroup {
         }
         take(member, for: old, &step)
         park(.join(call.ticket), of: member.id, &step)
-        rebalance("instance \(member.instanceID ?? "") is back as \(member.id)", &step)
+        rebalance("instance \(member.instanceID ?? "") rejoined as \(member.id)", &step)
     }
 
     /// The new member id lies in the log.

@@ -115,7 +115,7 @@ struct ClassicGroup: Sendable {
         if leader == nil {
             prepareRebalance("it was a consumer group", &step)
         } else if members.count > Int(step.settings.maximumSize) {
-            prepareRebalance("it has more members than it may have", &step)
+            prepareRebalance("it has more members than allowed", &step)
         }
     }
 
@@ -140,11 +140,12 @@ extension ClassicGroup {
     func check(member: String, instance: String?) throws(Refusal) {
         if let instance {
             guard let current = members.staticIDs[instance] else {
-                throw Refusal(.unknownMemberId, "The group has no member of instance \(instance).")
+                throw Refusal(
+                    .unknownMemberId, "The group has no member with instance id \(instance).")
             }
             guard current == member else {
                 throw Refusal(
-                    .fencedInstanceId, "Instance \(instance) is another member by now: \(current).")
+                    .fencedInstanceId, "Instance \(instance) now belongs to member \(current).")
             }
         } else if members[member] == nil {
             throw Refusal(.unknownMemberId, "The group has no member '\(member)'.")

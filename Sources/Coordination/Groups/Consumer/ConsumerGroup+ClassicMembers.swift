@@ -81,7 +81,7 @@ extension ConsumerGroup {
         }
         if type != Self.classicProtocolType || names.isEmpty {
             throw Refusal(
-                .inconsistentGroupProtocol, "The member shares no protocol with the group.")
+                .inconsistentGroupProtocol, "The member has no protocol in common with the group.")
         }
     }
 
@@ -99,7 +99,7 @@ extension ConsumerGroup {
             throw Refusal(.inconsistentGroupProtocol, "The member's protocol is not '\(name)'.")
         }
         if image.epoch > member.state.epoch && member.state.pending.isEmpty {
-            throw Refusal(.rebalanceInProgress, "The group has moved on: join again.")
+            throw Refusal(.rebalanceInProgress, "The group has rebalanced: rejoin it.")
         }
         var response = SyncGroupResponse()
         response.protocolType = request.protocolType

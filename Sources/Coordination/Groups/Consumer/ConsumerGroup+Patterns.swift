@@ -30,7 +30,7 @@ extension ConsumerGroup {
         do throws(TopicPatternError) {
             if isNew { _ = try TopicPattern(text) }
             if image.patterns[text] == nil, result(for: text, context)?.outcome == .tooExpensive {
-                throw TopicPatternError("it takes too long to compare it with all topics")
+                throw TopicPatternError("matching it against all topics takes too long")
             }
         } catch {
             throw Refusal(

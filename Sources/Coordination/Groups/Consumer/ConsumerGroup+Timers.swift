@@ -23,10 +23,12 @@ struct MemberDeadlines: Sendable {
 
     /// Why the member's time is up; nil while it is not.
     fileprivate func overdue(at now: MonotonicTime) -> String? {
-        if now >= session { return "it was not heard of in time" }
-        if let revocation, now >= revocation.by { return "it did not give up partitions in time" }
-        if let rejoin, now >= rejoin { return "it did not join again in time" }
-        if let sync, now >= sync { return "it did not ask for its assignment in time" }
+        if now >= session { return "its session timed out" }
+        if let revocation, now >= revocation.by {
+            return "it did not revoke its partitions in time"
+        }
+        if let rejoin, now >= rejoin { return "it did not rejoin in time" }
+        if let sync, now >= sync { return "it did not sync in time" }
         return nil
     }
 }
@@ -112,7 +114,7 @@ extension ConsumerGroup {
         if known.revocation?.epoch != state.epoch { known.revocation = nil }
         deadlines[member] = known
         if let reason = known.overdue(at: step.now.monotonic) {
-            step.note(.info, "group \(id): member \(member) is out: \(reason)")
+            step.note(.info, "group \(id): member \(member) was removed: \(reason)")
             // Should its removal not be logged, it is tried again.
             let again = step.now.monotonic.adding(milliseconds: 1_000)
             deadlines[member]?.timer = again

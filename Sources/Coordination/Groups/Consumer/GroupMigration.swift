@@ -30,8 +30,8 @@ extension ConsumerGroup {
             else {
                 throw Refusal(
                     .groupIdNotFound,
-                    "Group \(id) cannot become a consumer group: what member \(member.id) says of "
-                        + "itself cannot be read.")
+                    "Group \(id) cannot become a consumer group: the metadata of member "
+                        + "\(member.id) cannot be read.")
             }
             members.append(upgraded)
             // A leader may have given a partition away twice; here it has one owner.

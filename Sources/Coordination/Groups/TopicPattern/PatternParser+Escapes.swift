@@ -73,7 +73,7 @@ extension PatternParser {
             position += 1
         }
         guard isBraced ? count > 0 && skip("}") : count == 2 else {
-            throw error("'\\x' wants two hexadecimal digits, or some in braces")
+            throw error("'\\x' needs two hexadecimal digits, or digits in braces")
         }
         guard let character = Unicode.Scalar(value) else {
             throw error("'\\x{...}' names no character")

@@ -70,8 +70,8 @@ extension LogStoreError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .locked(let path):
-            "\(path) is open in another process, or in another LogStore of this one: a directory "
-                + "has one owner at a time"
+            "\(path) is open in another process, or in another LogStore of this one: only "
+                + "one can open it at a time"
         case .closed: "the store is closed"
         case .unknownTopic(let name): "there is no topic \"\(name)\""
         case .topicExists(let name): "topic \"\(name)\" exists already"
@@ -79,25 +79,26 @@ extension LogStoreError: CustomStringConvertible {
         case .invalidCursorName(let name): "cursor name \"\(name)\" \(Self.nameRule)"
         case .invalidSettings(let reason): reason
         case .partitionOutOfRange(let topic, let partition, let count):
-            "topic \"\(topic)\" has no partition \(partition): it has \(count), from 0 on"
+            "topic \"\(topic)\" has no partition \(partition): it has \(count), numbered from 0"
         case .offsetOutOfRange(let requested, let start, let end):
             "offset \(requested) is outside the partition, which goes from \(start) to \(end)"
         case .unexpectedEndOffset(let expected, let actual):
-            "the partition ends at \(actual), not at \(expected): somebody else appended first"
+            "the partition ends at \(actual), not at \(expected): another writer appended first"
         case .recordTooLarge(let size, let limit):
-            "a record makes a batch of \(size) bytes, and at most \(limit) are allowed: "
-                + "maximumBatchBytes of the topic's settings says how many"
+            "a record needs a batch of \(size) bytes, but the limit is \(limit): raise the "
+                + "topic's maximumBatchBytes"
         case .appendTooLarge(let size, let limit):
-            "the records of an append make a batch of \(size) bytes or more in one partition, and at "
-                + "most \(limit) are allowed: append fewer at a time, or raise maximumBatchBytes and "
-                + "segmentBytes of the topic's settings"
+            "the append needs a batch of \(size) bytes or more in one partition, but the "
+                + "limit is \(limit): append fewer records at a time, or raise the topic's "
+                + "maximumBatchBytes and segmentBytes"
         case .keyRequired(let topic):
             "topic \"\(topic)\" is compacted: each of its records must have a key"
-        case .tooManyCursors(let limit): "the store keeps \(limit) cursor positions and no more"
+        case .tooManyCursors(let limit):
+            "the store has reached its limit of \(limit) cursor positions"
         case .storageFull(let path): "no space is left for \(path)"
         case .damaged(let file, let position, let reason):
             "\(file) is damaged at position \(position): \(reason)"
-        case .offline(let path, let reason): "\(path) accepts nothing since \(reason)"
+        case .offline(let path, let reason): "\(path) is offline since \(reason)"
         case .io(_, let reason): reason
         }
     }

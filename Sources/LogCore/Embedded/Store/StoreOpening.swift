@@ -108,7 +108,8 @@ struct StoreOpening {
                 log.topicPartition, topicID: id, configuration: settings.logConfiguration)
             world.log(
                 .warn,
-                "log \(log.topicPartition) had no topic id: it is the topic's of its name")
+                "log \(log.topicPartition) had no topic id: it now has that of the topic with its name"
+            )
         } catch {
             world.log(.warn, "topic id of log \(log.topicPartition): \(error)")
         }

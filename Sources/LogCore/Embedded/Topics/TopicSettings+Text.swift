@@ -131,7 +131,7 @@ extension TopicSettings {
                 continue
             }
             guard setting.read(parts[1], &self) else {
-                throw .invalidSettings("\"\(parts[1])\" is no value of \(setting.name)")
+                throw .invalidSettings("\"\(parts[1])\" is not a valid value for \(setting.name)")
             }
         }
         try check()

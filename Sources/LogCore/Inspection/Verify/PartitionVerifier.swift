@@ -72,7 +72,7 @@ struct PartitionVerifier {
             findings.add(
                 Finding(
                     .unclean, layout.directory + "/" + name,
-                    "left half done: recovery finishes or removes it"))
+                    "left by an interrupted operation: recovery finishes or removes it"))
         }
         var epochs: EpochCheck?
         if isWhole {

@@ -53,11 +53,11 @@ final class ControllerScrape: MetricsSource {
         }
         return [
             family(
-                "activecontrollercount", "1 while this node's controller decides.",
+                "activecontrollercount", "1 if this node is the active controller.",
                 member.controller.isActive ? 1 : 0),
             family("globaltopiccount", "Topics of the cluster.", image.topics.count),
             family("globalpartitioncount", "Partitions of the cluster.", count),
-            family("offlinepartitionscount", "Partitions that nobody leads.", leaderless),
+            family("offlinepartitionscount", "Partitions without a leader.", leaderless),
             member.controller.uncleanElectionFamily,
         ]
     }
@@ -67,7 +67,7 @@ extension ControllerDriver {
     var uncleanElectionFamily: MetricFamily {
         MetricFamily(
             "kafka_controller_controllerstats_uncleanleaderelections_total", .counter,
-            "Leaders that this controller elected though they were out of sync.",
+            "Unclean leader elections by this controller.",
             .count(uncleanElections))
     }
 }

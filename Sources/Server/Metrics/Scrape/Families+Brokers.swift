@@ -13,10 +13,12 @@ extension MetricsSource {
         }
         return [
             count("activebrokercount", "Brokers that are not fenced.") { !$0.isFenced },
-            count("fencedbrokercount", "Brokers that are silent, starting or stopped.") {
+            count(
+                "fencedbrokercount", "Brokers that are fenced: unresponsive, starting or stopped."
+            ) {
                 $0.isFenced
             },
-            count("controlledshutdownbrokercount", "Brokers that are handing on what they lead.") {
+            count("controlledshutdownbrokercount", "Brokers in controlled shutdown.") {
                 $0.isInControlledShutdown
             },
             MetricFamily(

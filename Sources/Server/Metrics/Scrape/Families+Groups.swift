@@ -20,10 +20,11 @@ extension ScrapeSource {
                 "lag", "Offsets between what the group has committed and the high watermark.",
                 survey.rows
             ) { $0.lag },
-            sums("current_offset_sum", "The committed offsets of a topic, added up.", survey.rows) {
+            sums("current_offset_sum", "The sum of the committed offsets of a topic.", survey.rows)
+            {
                 $0.committed.rawValue
             },
-            sums("lag_sum", "The lag in a topic, added up.", survey.rows) { $0.lag },
+            sums("lag_sum", "The sum of the lag in a topic.", survey.rows) { $0.lag },
         ]
     }
 

@@ -15,26 +15,26 @@ extension ScrapeSource {
         }
         return [
             controller(
-                "activecontrollercount", "1 while this node's controller decides.",
+                "activecontrollercount", "1 if this node is the active controller.",
                 self.controller.isActive ? 1 : 0),
             controller("globaltopiccount", "Topics of the cluster.", partitions.topics.count),
             controller(
                 "globalpartitioncount", "Partitions of the cluster.", partitions.partitionCount),
             controller(
-                "offlinepartitionscount", "Partitions that nobody can serve.",
+                "offlinepartitionscount", "Partitions that are offline.",
                 partitions.leaderless),
             replicas("partitioncount", "Replicas on this broker.", partitions.replicaCount),
             replicas("leadercount", "Partitions that this broker leads.", partitions.leaderCount),
             replicas(
                 "underreplicatedpartitions",
-                "Partitions led here with fewer replicas in sync than they have.",
+                "Partitions led by this broker that are under-replicated.",
                 partitions.underReplicated),
             replicas(
-                "reassigningpartitions", "Partitions led here that are getting other replicas.",
+                "reassigningpartitions", "Partitions led by this broker that are being reassigned.",
                 partitions.reassigning),
             replicas(
                 "underminisrpartitioncount",
-                "Partitions led here with fewer replicas in sync than min.insync.replicas.",
+                "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas.",
                 partitions.underMinimum),
             replicas(
                 "offlinereplicacount",
@@ -42,15 +42,15 @@ extension ScrapeSource {
                 partitions.offlineReplicas),
             MetricFamily(
                 "kafka_log_logmanager_offlinelogdirectorycount", .gauge,
-                "Log directories that are out of use after an error.",
+                "Log directories that are offline after an error.",
                 .count(storage.offlineCount)),
             MetricFamily(
                 "apus_log_damaged_places_total", .counter,
-                "Places in logs where something else lay than what was written.",
+                "Damaged ranges found in logs.",
                 .integer(meters.damage.damagedCount)),
             MetricFamily(
                 "apus_log_repaired_places_total", .counter,
-                "Damaged places that were written anew from another replica.",
+                "Damaged ranges that were repaired from another replica.",
                 .integer(meters.damage.repairedCount)),
             MetricFamily(
                 "apus_log_directory_free_bytes", .gauge,
@@ -82,12 +82,14 @@ extension ScrapeSource {
             family("messagesin", "Records appended.", .messagesIn),
             family("bytesin", "Bytes of record batches appended.", .bytesIn),
             family("bytesout", "Bytes of record batches sent to consumers.", .bytesOut),
-            family("totalproducerequests", "Partitions that producers wrote to.", .produces),
+            family("totalproducerequests", "Produce requests, counted per partition.", .produces),
             family(
-                "failedproducerequests", "Those of them that refused the batch.", .failedProduces),
-            family("totalfetchrequests", "Partitions that were read for a fetch.", .fetches),
+                "failedproducerequests", "Failed produce requests, counted per partition.",
+                .failedProduces),
+            family("totalfetchrequests", "Fetch requests, counted per partition.", .fetches),
             family(
-                "failedfetchrequests", "Those of them that answered with an error.", .failedFetches),
+                "failedfetchrequests", "Failed fetch requests, counted per partition.",
+                .failedFetches),
         ]
     }
 

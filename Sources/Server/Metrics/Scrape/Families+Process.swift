@@ -19,10 +19,10 @@ extension MetricsSource {
                 "process_resident_memory_bytes", .gauge, "Memory in use.",
                 .integer(usage.residentBytes)),
             MetricFamily(
-                "process_open_fds", .gauge, "Files and sockets that are open.",
+                "process_open_fds", .gauge, "Open files and sockets.",
                 .count(usage.openDescriptors)),
             MetricFamily(
-                "process_max_fds", .gauge, "Files and sockets that may be open.",
+                "process_max_fds", .gauge, "The limit on open files and sockets.",
                 .count(usage.descriptorLimit)),
             MetricFamily(
                 "kafka_server_kafkaserver_linux_disk_read_bytes", .gauge,
@@ -30,7 +30,9 @@ extension MetricsSource {
             MetricFamily(
                 "kafka_server_kafkaserver_linux_disk_write_bytes", .gauge,
                 "Bytes written to disks so far.", .integer(usage.writtenBytes)),
-            MetricFamily("apus_build_info", .gauge, "1, with the release.", [Release.version]) {
+            MetricFamily(
+                "apus_build_info", .gauge, "Always 1; the label has the version.", [Release.version]
+            ) {
                 version, writer in
                 writer.label("version", version)
             } value: { _ in

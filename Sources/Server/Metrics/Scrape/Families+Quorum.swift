@@ -23,7 +23,7 @@ extension MetricsSource {
         }
         let state = MetricFamily(
             "kafka_server_raftmetrics_current_state", .gauge,
-            "1 for what this node does in the metadata quorum.", [quorum.state]
+            "1 for this node's role in the metadata quorum.", [quorum.state]
         ) { state, writer in
             writer.label("current_state", state)
         } value: { _ in
@@ -35,7 +35,7 @@ extension MetricsSource {
                 "current_leader", "The node that leads the quorum; -1 while none is known.",
                 .signed(Int64(quorum.leader.rawValue))),
             family(
-                "current_vote", "For whom this node voted in the epoch; -1 for nobody.",
+                "current_vote", "The node that this node voted for in the epoch; -1 for none.",
                 .signed(Int64(quorum.vote.rawValue))),
             family(
                 "current_epoch", "The quorum's epoch: it grows with each election.",

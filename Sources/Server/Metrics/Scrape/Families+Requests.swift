@@ -22,7 +22,7 @@ extension ScrapeSource {
         return [
             MetricFamily(
                 "kafka_network_requestmetrics_requests_total", .counter,
-                "Requests taken, by API and version.", counts
+                "Requests received, by API and version.", counts
             ) { entry, writer in
                 writer.label("request", entry.api)
                 writer.label("version", String(entry.version))
@@ -31,7 +31,7 @@ extension ScrapeSource {
             },
             MetricFamily(
                 histogram, .histogram,
-                "Milliseconds from a request's coming to its answer, waiting included.",
+                "Milliseconds from receiving a request to its response, including waiting.",
                 rowCount: rows
             ) { row, writer in
                 Self.write(histogram, request: shown[row].api, shown[row].times, &writer)
@@ -46,10 +46,11 @@ extension ScrapeSource {
             },
             MetricFamily(
                 "kafka_network_socketserver_networkprocessoravgidle_percent", .gauge,
-                "The share of their time in which event loops wait, 0 to 1.", idle),
+                "The fraction of time that event loops are idle, 0 to 1.", idle),
             MetricFamily(
                 "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", .gauge,
-                "The same: event loops run the handlers.", idle),
+                "The fraction of time that handlers are idle, 0 to 1; they run on the event loops.",
+                idle),
             errorFamily(),
         ]
     }
@@ -65,7 +66,7 @@ extension ScrapeSource {
         }
         return MetricFamily(
             "kafka_network_requestmetrics_errors_total", .counter,
-            "Error codes in answers, of the whole and of each part, by API; NONE too.", counts
+            "Error codes in responses, top-level and nested, by API; includes NONE.", counts
         ) { entry, writer in
             writer.label("request", entry.api)
             writer.label("error", entry.error)

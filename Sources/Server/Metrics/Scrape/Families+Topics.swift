@@ -23,8 +23,8 @@ extension ScrapeSource {
             MetricFamily(name, help, partitions: led) { .count(holds($0) ? 1 : 0) }
         }
         return [
-            MetricFamily("kafka_brokers", .gauge, "Brokers that serve.", .count(brokers.count)),
-            MetricFamily("kafka_broker_info", .gauge, "1 for each of them.", brokers) {
+            MetricFamily("kafka_brokers", .gauge, "Live brokers.", .count(brokers.count)),
+            MetricFamily("kafka_broker_info", .gauge, "1 for each live broker.", brokers) {
                 broker, writer in
                 writer.label(
                     "address", broker.endpoints.first.map { "\($0.host):\($0.port)" } ?? "")
@@ -46,7 +46,10 @@ extension ScrapeSource {
             number("leader", "The id of the leader.") { Int($0.image.leader.rawValue) },
             number("replicas", "Replicas.") { $0.image.replicas.count },
             number("in_sync_replica", "Replicas in sync.") { $0.image.isr.count },
-            flag("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads.") {
+            flag(
+                "kafka_topic_partition_leader_is_preferred",
+                "1 if the preferred replica is the leader."
+            ) {
                 $0.image.replicas.first == $0.image.leader
             },
             flag(
@@ -55,10 +58,15 @@ extension ScrapeSource {
             MetricFamily("kafka_cluster_partition_replicascount", "Replicas.", partitions: led) {
                 .count($0.image.replicas.count)
             },
-            flag("kafka_cluster_partition_atminisr", "1 if acks=all cannot spare a replica.") {
+            flag(
+                "kafka_cluster_partition_atminisr",
+                "1 if the ISR is exactly at min.insync.replicas."
+            ) {
                 $0.spareInSync == 0
             },
-            flag("kafka_cluster_partition_underminisr", "1 if acks=all is refused.") {
+            flag(
+                "kafka_cluster_partition_underminisr", "1 if the ISR is below min.insync.replicas."
+            ) {
                 $0.spareInSync < 0
             },
         ]

@@ -16,7 +16,7 @@ extension ScrapeSource {
         return [
             MetricFamily(
                 "kafka_cluster_partition_laststableoffsetlag",
-                "Offsets that open transactions keep from consumers of committed records.",
+                "Offsets between the last stable offset and the high watermark.",
                 partitions: led
             ) { row in
                 let stable = row.producers?.lastStableOffset ?? row.highWatermark
@@ -24,7 +24,7 @@ extension ScrapeSource {
             },
             MetricFamily(
                 "kafka_server_replicamanager_partitionswithlatetransactionscount", .gauge,
-                "Partitions with a transaction that is open for longer than any may be.",
+                "Partitions with a transaction that has been open longer than the maximum timeout.",
                 .count(led.count { ($0.producers?.silentSince?.rawValue ?? .max) < limit })),
             MetricFamily(
                 "kafka_server_replicamanager_produceridcount", .gauge,
@@ -50,7 +50,7 @@ extension ScrapeSource {
             },
             MetricFamily(
                 "\(manager)_unknowndestinationqueuesize", .gauge,
-                "Transactions with markers that no partition leader takes at the moment.",
+                "Transactions with markers that cannot currently be delivered.",
                 .count(coordinators.markers.restingCount.load(ordering: .relaxed))),
         ]
     }

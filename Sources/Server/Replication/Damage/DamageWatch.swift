@@ -234,14 +234,14 @@ final class DamageWatch: @unchecked Sendable {
                 meter?.noteRepair()
                 world.log(
                     .warn,
-                    "\(place) was damaged (\(place.reason)): \(count) bytes are written anew from "
-                        + "broker \(broker)")
+                    "\(place) was damaged (\(place.reason)): \(count) bytes were repaired "
+                        + "from broker \(broker)")
                 goOn()
             case .success(.notNeeded): goOn()
             case .success(.doesNotFit):
                 askNext(repair, after: broker, "its records are not the same bytes")
             case .failure(let error): askNext(repair, after: broker, "\(error)")
-            case nil: askNext(repair, after: broker, "too much work waits in the background")
+            case nil: askNext(repair, after: broker, "the background queue is full")
             }
         }
     }

@@ -6,60 +6,61 @@ extension ConfigurationKey {
         .init(
             "group.consumer.session.timeout.ms", .int, default: "45000", limit: .atLeast(1),
             .medium,
-            "Milliseconds after which a member of the new protocol that is not heard of is out."),
+            "Milliseconds without a heartbeat after which a member of a consumer protocol (KIP-848) group is removed."
+        ),
         .init(
             "group.consumer.min.session.timeout.ms", .int, default: "45000", limit: .atLeast(1),
-            .medium, "The least that group.consumer.session.timeout.ms may be."),
+            .medium, "The minimum for group.consumer.session.timeout.ms."),
         .init(
             "group.consumer.max.session.timeout.ms", .int, default: "60000", limit: .atLeast(1),
-            .medium, "The most that group.consumer.session.timeout.ms may be."),
+            .medium, "The maximum for group.consumer.session.timeout.ms."),
         .init(
             "group.consumer.heartbeat.interval.ms", .int, default: "5000", limit: .atLeast(1),
             .medium,
             """
-            Milliseconds between two heartbeats of a member of the new protocol, as it is told by \
-            each answer. A rebalance takes a few of them.
+            The heartbeat interval in milliseconds that consumer protocol members are given. A \
+            rebalance takes a few intervals.
             """),
         .init(
             "group.consumer.min.heartbeat.interval.ms", .int, default: "5000", limit: .atLeast(1),
-            .medium, "The least that group.consumer.heartbeat.interval.ms may be."),
+            .medium, "The minimum for group.consumer.heartbeat.interval.ms."),
         .init(
             "group.consumer.max.heartbeat.interval.ms", .int, default: "15000",
             limit: .atLeast(1), .medium,
-            "The most that group.consumer.heartbeat.interval.ms may be."),
+            "The maximum for group.consumer.heartbeat.interval.ms."),
         .init(
             "group.consumer.assignment.interval.ms", .int, default: "1000", limit: .atLeast(0),
             .medium,
             """
-            Milliseconds from one assignment of a group of the new protocol to the next: members \
-            that join or leave meanwhile share it. 0 makes one for every change. A member that \
-            waits for its part is asked for a heartbeat after this time, if that is sooner.
+            The minimum time in milliseconds between assignments of a consumer protocol group. \
+            Members that join or leave meanwhile share the next one; 0 assigns on every change. A \
+            member that is waiting for its assignment is told to heartbeat after this time, if \
+            that is sooner.
             """),
         .init(
             "group.consumer.min.assignment.interval.ms", .int, default: "0", limit: .atLeast(0),
-            .medium, "The least that group.consumer.assignment.interval.ms may be."),
+            .medium, "The minimum for group.consumer.assignment.interval.ms."),
         .init(
             "group.consumer.max.assignment.interval.ms", .int, default: "15000",
             limit: .atLeast(0), .medium,
-            "The most that group.consumer.assignment.interval.ms may be."),
+            "The maximum for group.consumer.assignment.interval.ms."),
         .init(
             "group.consumer.max.size", .int, default: "2147483647", limit: .atLeast(1), .medium,
-            "The most members that a group of the new protocol may have."),
+            "The maximum number of members in a consumer protocol group."),
         .init(
             "group.consumer.assignors", .list,
             default: ServerAssignor.allCases.map(\.rawValue).joined(separator: ","),
             limit: .elements(ServerAssignor.allCases.map(\.rawValue)), .medium,
             """
-            The assignors that groups of the new protocol may choose from. The first is for groups \
-            that choose none.
+            The assignors that consumer protocol groups may choose from. The first is the default.
             """),
         .init(
             "group.consumer.migration.policy", .string, default: "bidirectional",
             limit: .oneOf(ConsumerGroupSettings.MigrationPolicy.allCases.map(\.rawValue)),
             .medium,
             """
-            Whether a group with members may move between the classic and the new protocol: to \
-            the new one (upgrade), back (downgrade), both ways, or not at all.
+            Whether a non-empty group may convert from the classic to the consumer protocol \
+            (upgrade), back (downgrade), both ways, or not at all.
             """),
     ]
 }
@@ -108,7 +109,7 @@ extension ConfigurationLoader {
                     + " \(session)=\(values.int64(session))")
         }
         if values.list("group.consumer.assignors").isEmpty {
-            refuse("group.consumer.assignors", because: "group.consumer.assignors names none")
+            refuse("group.consumer.assignors", because: "group.consumer.assignors is empty")
         }
     }
 }

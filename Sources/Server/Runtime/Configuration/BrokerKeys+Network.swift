@@ -5,106 +5,109 @@ extension ConfigurationKey {
             "listeners", .list, default: "PLAINTEXT://127.0.0.1:9092", .high,
             """
             Where to listen, as NAME://host:port separated by commas. An empty host or 0.0.0.0 \
-            means every address; port 0 takes a free port; an IPv6 address stands in brackets.
+            means all addresses, and port 0 picks a free port. Put IPv6 addresses in brackets.
             """),
         .init(
             "advertised.listeners", .list, default: nil, .high,
             """
-            What clients are told to connect to, as NAME://host:port with the names of listeners. \
-            A listener not named here is advertised as it stands, one without a host under this \
-            machine's name.
+            The addresses that clients are told to connect to, as NAME://host:port. A listener \
+            that is not listed here is advertised unchanged, or under this machine's name if it \
+            has no host.
             """),
         .init(
             "listener.security.protocol.map", .list, default: "PLAINTEXT:PLAINTEXT", .low,
             """
-            The security protocol of each listener name, as NAME:PROTOCOL: PLAINTEXT, SSL, SASL_PLAINTEXT or \
-            SASL_SSL. Without it these names stand for themselves, and controllers speak PLAINTEXT.
+            The security protocol of each listener, as NAME:PROTOCOL: PLAINTEXT, SSL, \
+            SASL_PLAINTEXT or SASL_SSL. By default a listener named after a protocol uses that \
+            protocol, and controller listeners use PLAINTEXT.
             """),
         .init(
             "inter.broker.listener.name", .string, default: nil, .medium,
-            "The listener brokers use among themselves; PLAINTEXT, or the first one, if not set."),
+            "The listener that brokers use to reach each other. Defaults to PLAINTEXT, or else the first listener."
+        ),
         .init(
             "security.inter.broker.protocol", .string, default: nil,
             limit: .oneOf(SecurityProtocol.allCases.map(\.name)),
             .medium,
-            "An older way to say inter.broker.listener.name; not both."),
+            "An older alternative to inter.broker.listener.name. Set only one of them."),
         .init(
             "num.network.threads", .int, default: nil, limit: .between(1, 1024), .high,
             """
-            Event loops that serve connections; one for each processor if not set. Kafka can change it \
-            while a broker runs; here it is read at start only, for a connection keeps its loop.
+            The number of event loops that serve connections; one per processor by default. Unlike \
+            in Kafka, it is read only at startup, because a connection stays on its loop.
             """),
         .init(
             "socket.send.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
-            "The system's send buffer of each connection; -1 leaves it to the system."),
+            "The socket send buffer of each connection; -1 lets the kernel decide."),
         .init(
             "socket.receive.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
-            "The system's receive buffer of each connection; -1 leaves it to the system."),
+            "The socket receive buffer of each connection; -1 lets the kernel decide."),
         .init(
             "socket.request.max.bytes", .int, default: "104857600", limit: .atLeast(1), .high,
             """
-            The longest request; a connection that announces a longer one is closed. Nor may the \
-            compressed batches of a request expand to more.
+            The maximum request size; a connection that announces a larger request is closed. It \
+            also limits the decompressed size of a request's batches.
             """),
         .init(
             "socket.listen.backlog.size", .int, default: "50", limit: .atLeast(1), .medium,
             "Connections that may wait to be accepted."),
         .init(
             "connections.max.idle.ms", .long, default: "600000", .medium,
-            "Milliseconds after which a silent connection is closed; negative: never."),
+            "Milliseconds after which an idle connection is closed; negative for never."),
         .init(
             "max.connections", .int, default: "2147483647", limit: .atLeast(1), .medium,
             update: .clusterWide,
             """
-            Connections held at once. A lower limit closes none that is open. Where other brokers have a \
-            listener of their own (inter.broker.listener.name), theirs are counted, and not refused for it.
+            The maximum number of connections. Lowering it does not close open ones. Connections \
+            to a separate inter-broker listener (inter.broker.listener.name) are counted, but \
+            never refused.
             """),
         .init(
             "max.connection.creation.rate", .int, default: "2147483647", limit: .atLeast(0),
             .medium, update: .clusterWide,
-            "New connections a second. Those beyond it wait to be accepted."),
+            "The maximum number of new connections per second. Further ones wait to be accepted."),
         .init(
             "max.connections.per.ip", .int, default: "2147483647", limit: .atLeast(0), .medium,
             update: .clusterWide,
-            "Connections held at once from one address; 0 only beside overrides."),
+            "The maximum number of connections from one address. 0 is allowed only with overrides."),
         .init(
             "max.connections.per.ip.overrides", .list, default: "", .medium, update: .clusterWide,
-            "Other limits for some addresses, as address:count separated by commas."),
+            "Limits for specific addresses, as address:count separated by commas."),
         .init(
             "queued.max.request.bytes", .long, default: "-1", .medium,
             """
-            Bytes of requests that have come in part. Where it is used up, the next ones are read when \
-            those are whole; one that does not go on is given up then. -1: a quarter of memory.max. Not \
-            below socket.request.max.bytes.
+            Bytes of memory for partly received requests. When it is used up, further requests \
+            wait until those are complete, and a stalled request is dropped. -1 means a quarter of \
+            memory.max. Must be at least socket.request.max.bytes.
             """),
         .init(
             "memory.max", .long, default: nil, limit: .atLeast(64 << 20), .medium,
             """
-            Bytes of memory for what clients send, what they are sent, and what their groups keep of them. \
-            Half of what the machine has, or its container or `ulimit -v` allows, if not set. No request \
-            may be longer than three sixteenths of it. Apus' own setting: Kafka has none like it.
+            Bytes of memory for requests, responses and group state. Defaults to half of what the \
+            machine, its container or `ulimit -v` allows. One request may use at most three \
+            sixteenths of it. Apus only.
             """),
         .init(
             "console.listener", .string, default: nil, .medium,
             """
-            Where the console is, as host:port or https://host:port. Started without a file, and with one listener PLAINTEXT on a port other \
-            than 0, brokerd takes 127.0.0.1:9080. Empty: none. Apus' own setting.
+            The console's address, as host:port or https://host:port; empty turns it off. Defaults \
+            to 127.0.0.1:9080 if brokerd starts without a properties file and has a single \
+            PLAINTEXT listener on a port other than 0. Apus only.
             """),
         .init(
             "console.write", .boolean, default: "false", .medium,
-            "Whether the console may change things. Apus' own setting."),
+            "Whether the console may make changes. Apus only."),
         .init(
             "console.password", .password, default: nil, .medium,
-            "What the console asks for. With an authorizer, users log in instead. Apus' own setting."
+            "The console's password. With an authorizer, users log in with their own credentials instead. Apus only."
         ),
         .init(
             "metrics.listener", .string, default: nil, .medium,
             """
-            Where Prometheus finds metrics at /metrics, and others at /healthz whether the broker \
-            serves, as host:port; over HTTP, for whoever can connect. With https://host:port it speaks TLS, \
-            by the settings ssl.* or listener.name.metrics.ssl.*. Port 0 takes a free port; \
-            the log says which. Nothing listens, and nothing is counted, if not set. Apus' own \
-            setting: Kafka has none like it.
+            The address of /metrics (for Prometheus) and /healthz, as host:port. It serves HTTP \
+            without authentication; https://host:port uses TLS with the settings ssl.* or \
+            listener.name.metrics.ssl.*. Port 0 picks a free port, which is logged. If not set, no \
+            metrics are collected. Apus only.
             """),
     ]
 }

@@ -3,90 +3,90 @@ extension ConfigurationKey {
     static let nodeKeys: [ConfigurationKey] = [
         .init(
             "node.id", .int, default: "1", limit: .atLeast(0), .high,
-            "The number of this node, different from every other node's in the cluster."),
+            "This node's id, which must be unique in the cluster."),
         .init(
             "broker.id", .int, default: nil, limit: .atLeast(0), .high,
-            "Kafka's older name for node.id. Where both are set they must agree."),
+            "Kafka's older name for node.id. If both are set, they must be equal."),
         .init(
             "process.roles", .list, default: "broker,controller",
             limit: .elements(["broker", "controller"]), .high,
             """
-            What this process does: broker serves clients, controller votes in the metadata quorum. \
-            Both together, and no other voters named, are a whole cluster in one process.
+            The roles of this process: a broker serves clients, and a controller votes in the \
+            metadata quorum. With both roles and no other voters, the process is a whole cluster.
             """),
         .init(
             "broker.rack", .string, default: nil, .medium,
-            "Where the node stands, in any words; told to clients, for reading from near by."),
+            "The node's rack, as any text. Clients use it to fetch from a nearby replica."),
         .init(
             "log.dirs", .list, default: nil, .high,
             """
-            The directories that hold partitions, separated by commas. Empty ones are set up in \
-            passing. Where it is not set, log.dir counts.
+            The directories that hold partitions, separated by commas. Empty ones are formatted \
+            automatically. If not set, log.dir is used.
             """),
         .init(
             "log.dir", .string, default: "./apus-data", .high,
-            "The directory that holds partitions, where log.dirs is not set."),
+            "The directory that holds partitions, if log.dirs is not set."),
         .init(
             "cordoned.log.dirs", .list, default: "", .medium, update: .clusterWide,
             """
-            Of log.dirs those that get no new partitions; * for all. What is in them stays, and is served. A broker \
-            with nothing but such gets no new replicas, if the setting was changed while it ran: the file is known \
-            to the broker only.
+            Entries of log.dirs that get no new partitions; * for all. Their existing partitions \
+            are still served. A broker whose directories are all cordoned gets no new replicas, \
+            but only if this was set dynamically, because the controller cannot see the broker's \
+            file.
             """),
         .init(
             "metadata.log.dir", .string, default: nil, .high,
             """
-            The directory that holds the cluster's metadata log, one of log.dirs; the first of them \
-            if not set. A broker does not start where the log lies in another one.
+            The directory of the metadata log: one of log.dirs, by default the first. The broker \
+            does not start if the log is in a different one.
             """
         ),
         .init(
             "num.recovery.threads.per.data.dir", .int, default: "2", limit: .atLeast(1), .high,
             update: .clusterWide,
-            effect: .none("every processor takes part"),
-            "How many logs of one directory are checked at once at start after a crash."),
+            effect: .none("recovery uses all processors"),
+            "The number of logs per directory that are recovered in parallel after a crash."),
         .init(
             "background.threads", .int, default: "10", limit: .between(1, 1024), .high,
             update: .clusterWide,
-            effect: .none("each kind of work has threads of its own"),
+            effect: .none("each kind of work has its own threads"),
             "How many blocking jobs (flushing, deleting, recovering) may run at once."),
     ]
 
     static let topicManagementKeys: [ConfigurationKey] = [
         .init(
             "num.partitions", .int, default: "1", limit: .atLeast(1), .medium,
-            "Partitions of a topic whose creator did not say how many."),
+            "The default number of partitions of a new topic."),
         .init(
             "default.replication.factor", .int, default: "1", limit: .between(1, 32767), .medium,
-            "Replicas of each partition of a topic whose creator did not say how many."),
+            "The default replication factor of a new topic."),
         .init(
             "auto.create.topics.enable", .boolean, default: "true", .high,
-            "Whether a topic comes into being when a client first asks for it."),
+            "Whether a topic is created when a client first asks for it."),
         .init(
             "delete.topic.enable", .boolean, default: "true", .high,
             "Whether topics can be deleted."),
         .init(
             "max.request.partition.size.limit", .int, default: "2000", limit: .atLeast(1), .medium,
-            "Partitions that one answer to DescribeTopicPartitions holds at most."),
+            "The maximum number of partitions in one DescribeTopicPartitions response."),
         .init(
             "fetch.max.bytes", .int, default: "57671680", limit: .atLeast(1024), .medium,
             """
-            Bytes of records in one answer to Fetch, whatever the client asks for. The first batch \
-            is sent even when it is larger.
+            The maximum bytes of records in one Fetch response, whatever the client asks for. The \
+            first batch is sent even if it is larger.
             """),
         .init(
             "max.incremental.fetch.session.cache.slots", .int, default: "1000", limit: .atLeast(0),
-            .medium, "Fetch sessions (KIP-227) kept at once; 0 turns them off."),
+            .medium, "The maximum number of fetch sessions (KIP-227); 0 turns them off."),
         .init(
             "producer.id.expiration.ms", .int, default: "86400000", limit: .atLeast(1), .low,
             update: .clusterWide,
             """
-            Milliseconds after an idempotent producer's last batch until its sequence numbers are \
-            forgotten.
+            Milliseconds after an idempotent producer's last batch until its producer id expires.
             """),
         .init(
             "producer.id.expiration.check.interval.ms", .int, default: "600000", limit: .atLeast(1),
-            .low, effect: .none("producers are forgotten in the rounds of retention"),
-            "Milliseconds between two searches for producers to forget."),
+            .low, effect: .none("producer ids expire during retention checks"),
+            "Milliseconds between checks for expired producer ids."),
     ]
 }

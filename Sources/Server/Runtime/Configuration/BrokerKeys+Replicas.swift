@@ -5,36 +5,36 @@ extension ConfigurationKey {
             "replica.selector.class", .string, default: nil,
             limit: .oneOf([ReplicaConfiguration.rackAware, ReplicaConfiguration.leader]), .medium,
             """
-            Where consumers are sent to read that name their rack (client.rack): with the rack-aware \
-            selector to a replica in sync of the same rack (broker.rack), else to the leader.
+            Which replica a consumer with client.rack reads from. The rack-aware selector picks an \
+            in-sync replica with the same broker.rack; otherwise it is the leader.
             """),
         .init(
             "leader.replication.throttled.rate", .long, default: "9223372036854775807",
             limit: .atLeast(0), .medium, update: .clusterWide,
             """
-            Bytes a second that this broker sends to followers of the replicas that \
-            leader.replication.throttled.replicas of their topic names. Followers in sync are never held up.
+            The limit on bytes per second that this broker sends to followers, for replicas listed \
+            in their topic's leader.replication.throttled.replicas. In-sync followers are never \
+            throttled.
             """),
         .init(
             "follower.replication.throttled.rate", .long, default: "9223372036854775807",
             limit: .atLeast(0), .medium, update: .clusterWide,
             """
-            Bytes a second that this broker copies from leaders for the replicas that \
-            follower.replication.throttled.replicas of their topic names, as long as they are not in sync.
+            The limit on bytes per second that this broker fetches from leaders, for out-of-sync \
+            replicas listed in their topic's follower.replication.throttled.replicas.
             """),
         .init(
             "log.check.interval.ms", .long, default: "604800000", limit: .atLeast(-1), .low,
             """
-            Milliseconds from one beginning to the next of reading all closed segments again, to find \
-            damaged batches and write them anew from another replica; -1: never. The first time comes \
-            after ten minutes, or earlier if the interval is shorter. Apus' own setting: Kafka has \
-            none like it.
+            Milliseconds between the starts of two scans of all closed segments, which find \
+            damaged batches and repair them from another replica; -1 for never. The first scan \
+            starts after ten minutes, or after the interval if that is shorter. Apus only.
             """),
         .init(
             "log.check.io.max.bytes.per.second", .long, default: "2097152", limit: .atLeast(1024),
             .low,
             """
-            Bytes a second that are read for it at most. Apus' own setting: Kafka has none like it.
+            The limit on bytes per second that this scan reads. Apus only.
             """),
     ]
 }

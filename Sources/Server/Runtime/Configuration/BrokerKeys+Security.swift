@@ -6,37 +6,38 @@ extension ConfigurationKey {
             .init(
                 "sasl.mechanism.inter.broker.protocol", .string, default: nil,
                 limit: .oneOf(mechanisms), .medium,
-                "How brokers log in at each other, where their listener asks for it."),
+                "The SASL mechanism that brokers use with each other, if their listener uses SASL."),
             .init(
                 "sasl.mechanism.controller.protocol", .string, default: nil,
                 limit: .oneOf(mechanisms), .medium,
-                "How nodes log in at controllers, where their listener asks for it. Not by SCRAM."),
+                "The SASL mechanism that nodes use with controllers, if their listener uses SASL. SCRAM is not supported here."
+            ),
             .init(
                 "sasl.scram.initial.user", .string, default: nil, .medium,
-                "A user of SCRAM that a new cluster begins with; the same on all controllers. Apus' own setting."
+                "A SCRAM user to create in a new cluster; the same on all controllers. Apus only."
             ),
             .init(
                 "sasl.scram.initial.password", .password, default: nil, .medium,
-                "That user's password. Both count at a cluster's first start only, and may be removed after it."
+                "That user's password. Both settings are used only at a cluster's first start, and can be removed afterwards."
             ),
             .init(
                 "authorizer.class.name", .string, default: "",
                 limit: .oneOf(["", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"]),
                 .low,
                 """
-                Set: clients may do what access rules (ACLs) allow them. Java's class name stands for the same \
-                rules here. Empty: everybody may do everything.
+                If set, ACLs are enforced; Kafka's Java class name selects the built-in \
+                authorizer. If empty, everything is allowed.
                 """),
             .init(
                 "super.users", .string, default: "", .low,
-                "Who may do everything, as User:name separated by semicolons."),
+                "Principals that may do everything, as User:name separated by semicolons."),
             .init(
                 "allow.everyone.if.no.acl.found", .boolean, default: "false", .low,
-                "Whether everybody may use what no access rule is about."),
+                "Whether resources without any ACL are open to everyone."),
             .init(
                 "connection.failed.authentication.delay.ms", .int, default: "100",
                 limit: .atLeast(0), .low,
-                "Milliseconds before a client hears that its login is refused, so that guessing takes its time."
+                "Milliseconds to delay the response to a failed authentication, to slow down guessing."
             ),
         ]
 
@@ -48,63 +49,65 @@ extension ConfigurationKey {
         .init(
             "ssl.keystore.location", .string, default: nil, .high,
             """
-            The file with this node's certificate, those that vouch for it, and its private key: PEM, or a \
-            PKCS#12 store. Which of both it is, its content tells. Read again when it changes.
+            The file with this node's certificate chain and private key, as PEM or PKCS#12. The \
+            format is detected from the content. Reloaded when it changes.
             """),
         .init(
             "ssl.keystore.type", .string, default: nil, limit: .oneOf(["PEM", "PKCS12", "JKS"]),
             .medium,
-            "Told by the file's content. A store in Java's own form is refused, whatever stands here."
+            "Detected from the file's content. JKS stores are rejected, whatever this says."
         ),
         .init(
-            "ssl.keystore.password", .password, default: nil, .high, "That of a PKCS#12 store."),
+            "ssl.keystore.password", .password, default: nil, .high,
+            "The password of a PKCS#12 truststore."),
         .init(
             "ssl.key.password", .password, default: nil, .high,
-            "That of an encrypted private key in PEM."),
+            "The password of an encrypted PEM private key."),
         .init(
             "ssl.keystore.certificate.chain", .password, default: nil, .high,
-            "The certificates themselves, as PEM, in place of a file."),
+            "The certificate chain as PEM text, instead of a file."),
         .init(
             "ssl.keystore.key", .password, default: nil, .high,
-            "The private key to ssl.keystore.certificate.chain, as PEM."),
+            "The private key for ssl.keystore.certificate.chain, as PEM text."),
         .init(
             "ssl.truststore.location", .string, default: nil, .high,
             """
-            The file with the authorities that sign clients and nodes: PEM, or a PKCS#12 store. Needed where \
-            ssl.client.auth asks for certificates.
+            The file with the certificate authorities that sign clients and nodes, as PEM or \
+            PKCS#12. Required if ssl.client.auth asks for certificates.
             """),
         .init(
             "ssl.truststore.type", .string, default: nil, limit: .oneOf(["PEM", "PKCS12", "JKS"]),
             .medium,
-            "Told by the file's content, as ssl.keystore.type."),
+            "Detected from the file's content, like ssl.keystore.type."),
         .init(
-            "ssl.truststore.password", .password, default: nil, .high, "That of a PKCS#12 store."),
+            "ssl.truststore.password", .password, default: nil, .high,
+            "The password of a PKCS#12 truststore."),
         .init(
             "ssl.truststore.certificates", .password, default: nil, .high,
-            "The authorities themselves, as PEM, in place of a file."),
+            "The certificate authorities as PEM text, instead of a file."),
         .init(
             "ssl.client.auth", .string, default: "none",
             limit: .oneOf(["none", "requested", "required"]),
             .medium,
             """
-            Whether clients show a certificate of their own. On a listener of protocol SSL its subject is their \
-            name in access rules.
+            Whether clients must present a certificate. On an SSL listener its subject is their \
+            principal.
             """),
         .init(
             "ssl.enabled.protocols", .list, default: "TLSv1.2,TLSv1.3",
             limit: .elements(["TLSv1.2", "TLSv1.3"]), .medium,
-            "The versions of TLS that are spoken."),
+            "The enabled TLS versions."),
         .init(
             "ssl.cipher.suites", .list, default: "", .low,
-            "Cipher suites by OpenSSL's names; OpenSSL's choice, if empty."),
+            "Cipher suites by their OpenSSL names. If empty, OpenSSL's defaults are used."),
         .init(
             "ssl.principal.mapping.rules", .string, default: "DEFAULT", .low,
-            "How a certificate's subject becomes a user's name: RULE:pattern/replacement/, or DEFAULT for as it is."
+            "How a certificate's subject maps to a principal: RULE:pattern/replacement/, or DEFAULT to keep it unchanged."
         ),
         .init(
             "ssl.endpoint.identification.algorithm", .string, default: "https",
             limit: .oneOf(["https", "HTTPS", ""]), .low,
-            "A node's certificate must name the host at which other nodes reach it. Empty: it need not."
+            "Whether a node's certificate must match the host name that other nodes use for it. Empty disables the check."
         ),
     ]
 
@@ -112,47 +115,48 @@ extension ConfigurationKey {
         .init(
             "sasl.enabled.mechanisms", .list, default: "",
             limit: .elements(mechanisms), .medium,
-            "By which mechanisms clients may log in. A listener that asks for logins needs one."),
+            "The SASL mechanisms that clients may use. A SASL listener needs at least one."),
         .init(
             "sasl.server.max.receive.size", .int, default: "524288", limit: .between(1, 16_777_216),
             .medium,
-            "The longest message of a login, in bytes."),
+            "The maximum size in bytes of a SASL message."),
         .init(
             "connections.max.reauth.ms", .long, default: "0", limit: .atLeast(0), .medium,
-            "Milliseconds after which a client has to log in again; 0: never."),
+            "Milliseconds after which a client must re-authenticate; 0 for never."),
     ]
 
     private static let ofMechanisms: [ConfigurationKey] = [
         .init(
             "sasl.jaas.config", .password, default: nil, .medium,
             """
-            The users of PLAIN and their passwords, as Kafka has them: \
-            `org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD" ...;`. Those \
-            of SCRAM lie in the cluster's metadata. With `username` and `password` this node logs in at others.
+            The PLAIN users and their passwords, in Kafka's syntax: \
+            `org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD" \
+            ...;`. SCRAM users are stored in the cluster's metadata. This node uses `username` and \
+            `password` to authenticate to other nodes.
             """),
         .init(
             "sasl.oauthbearer.jwks.endpoint.url", .string, default: nil, .medium,
-            "The keys that sign tokens (JWKS): a URL with https, http or file."),
+            "The https, http or file URL of the token signing keys (JWKS)."),
         .init(
             "sasl.oauthbearer.jwks.endpoint.refresh.ms", .long, default: "3600000",
             limit: .atLeast(0), .low,
-            "Milliseconds after which the keys are read again; never sooner than after five seconds."
+            "Milliseconds between reloads of the keys; at least five seconds."
         ),
         .init(
             "sasl.oauthbearer.expected.issuer", .string, default: nil, .low,
-            "What a token's `iss` must be; anything, if not set."),
+            "The required `iss` of a token. If not set, any issuer is accepted."),
         .init(
             "sasl.oauthbearer.expected.audience", .list, default: nil, .low,
             "A token's `aud` must name one of these. If not set, a token must have no `aud`."),
         .init(
             "sasl.oauthbearer.clock.skew.seconds", .int, default: "30", limit: .atLeast(0), .low,
-            "By how much the issuer's clock may differ from this node's."),
+            "The allowed difference in seconds between the issuer's clock and this node's."),
         .init(
             "sasl.oauthbearer.sub.claim.name", .string, default: "sub", .low,
-            "The claim of a token that is the user's name."),
+            "The token claim that holds the user's name."),
         .init(
             "sasl.oauthbearer.token.endpoint.url", .string, default: nil, .low,
-            "The token with which this node logs in at others, as file:///PATH. Read again when it changes."
+            "The token that this node uses to authenticate to other nodes, as file:///PATH. Reloaded when it changes."
         ),
         .init(
             "sasl.server.callback.handler.class", .string, default: nil,

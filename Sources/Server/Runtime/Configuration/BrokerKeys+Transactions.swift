@@ -4,58 +4,58 @@ extension ConfigurationKey {
         .init(
             "transaction.max.timeout.ms", .int, default: "900000", limit: .atLeast(1), .high,
             """
-            The longest time, in milliseconds, that a producer may ask for its transactions. An open \
-            transaction holds up consumers of committed records.
+            The maximum transaction timeout in milliseconds that a producer may request. An open \
+            transaction blocks read_committed consumers.
             """),
         .init(
             "transaction.abort.timed.out.transaction.cleanup.interval.ms", .int, default: "10000",
             limit: .atLeast(1), .low,
-            "Milliseconds between two searches for transactions that take too long; they are aborted."
+            "Milliseconds between checks for timed-out transactions, which are aborted."
         ),
         .init(
             "transactional.id.expiration.ms", .int, default: "604800000", limit: .atLeast(1), .high,
             """
-            Milliseconds after which a transactional id that nobody uses is forgotten. A producer that \
-            comes back later has to begin anew.
+            Milliseconds after which an unused transactional id expires. A producer that returns \
+            later must initialise again.
             """),
         .init(
             "transaction.remove.expired.transaction.cleanup.interval.ms", .int,
             default: "3600000", limit: .atLeast(1), .low,
-            "Milliseconds between two searches for transactional ids to forget."),
+            "Milliseconds between checks for expired transactional ids."),
         .init(
             "transaction.partition.verification.enable", .boolean, default: "true", .low,
             update: .clusterWide,
             """
-            Whether the leader of a partition asks the coordinator, before it takes the first records of \
-            a transaction, if that is open. Without it, records that were delayed until their transaction \
-            had ended may hold up consumers for ever.
+            Whether a partition's leader verifies with the coordinator that a transaction is open \
+            before accepting its first records. Without this, records that arrive after their \
+            transaction has ended can block consumers forever.
             """),
         .init(
             "transaction.state.log.num.partitions", .int, default: "50",
             limit: .between(1, 10_000), .high,
             """
-            Partitions of the topic that holds the state of transactions, made on first use. Must not \
-            change once it exists: a transactional id would be looked for elsewhere.
+            The number of partitions of the transaction topic, which is created on first use. Must \
+            not change afterwards, because it maps transactional ids to partitions.
             """),
         .init(
             "transaction.state.log.replication.factor", .short, default: "3",
             limit: .between(1, 32767), .high,
             """
-            Replicas of that topic's partitions; as many as there are brokers where those are fewer. It gets \
-            more when there are enough.
+            The replication factor of the transaction topic. With fewer brokers it starts lower, \
+            and grows once there are enough.
             """),
         .init(
             "transaction.state.log.min.isr", .int, default: "2", limit: .atLeast(1), .high,
             """
-            `min.insync.replicas` of that topic when it is made; no more count than a partition has \
-            replicas.
+            `min.insync.replicas` of the transaction topic when it is created; capped at a \
+            partition's number of replicas.
             """),
         .init(
             "transaction.state.log.segment.bytes", .int, default: "104857600",
             limit: .atLeast(1_048_576), .high,
-            "The size at which a partition of that topic goes on in a new file."),
+            "The segment size of the transaction topic."),
         .init(
             "transaction.state.log.load.buffer.size", .int, default: "5242880", limit: .atLeast(1),
-            .high, "Bytes read at once while the state of transactions is loaded."),
+            .high, "The read size in bytes when loading transaction state."),
     ]
 }

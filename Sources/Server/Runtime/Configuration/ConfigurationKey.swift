@@ -79,7 +79,7 @@ package struct ConfigurationKey: Sendable {
     /// What is wrong with `text` as this setting's value, or nil.
     package func problem(with text: String) -> String? {
         let most = MetadataLogCodec.stringLimit
-        if text.utf8.count > most { return "has \(text.utf8.count) bytes, \(most) is the most" }
+        if text.utf8.count > most { return "has \(text.utf8.count) bytes; the limit is \(most)" }
         return kind.problem(with: text) ?? limit.problem(with: text, kind: kind)
     }
 

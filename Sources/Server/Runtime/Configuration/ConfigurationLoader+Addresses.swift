@@ -12,7 +12,7 @@ extension ConfigurationLoader {
         for name in controllers where isController && !all.contains(where: { $0.name == name }) {
             refuse(
                 "controller.listener.names", "listeners",
-                because: "controller.listener.names names \(name), which is none of the listeners")
+                because: "controller.listener.names names \(name), which is not in listeners")
         }
         let places = Dictionary(
             zip(controllers, controllers.indices), uniquingKeysWith: { first, _ in first })
@@ -24,20 +24,21 @@ extension ConfigurationLoader {
             refuse(
                 "controller.listener.names", "listeners", "process.roles",
                 because:
-                    "listeners has \(own.name), a listener of controllers, and this node is none")
+                    "listeners has \(own.name), a controller listener, but this node is not a controller"
+            )
         }
         if !roles.contains(.broker), let client = addresses.listeners.first {
             refuse(
                 "listeners", "controller.listener.names", "process.roles",
                 because:
-                    "listeners has \(client.name), which is none of controller.listener.names, and"
-                    + " a controller by itself serves no clients")
+                    "listeners has \(client.name), which is not in controller.listener.names, "
+                    + "but a standalone controller serves no clients")
         }
         if roles.contains(.broker), addresses.listeners.isEmpty {
             refuse(
                 "controller.listener.names", "listeners",
                 because: all.isEmpty
-                    ? "listeners names none" : "listeners leaves none that clients could use")
+                    ? "listeners is empty" : "listeners has no listener for clients")
         }
         let given = givenAddresses(among: all)
         addresses.advertisedListeners = addresses.listeners.map { advertised($0, given) }
@@ -103,7 +104,8 @@ extension ConfigurationLoader {
         if let listener = addresses.metricsListener, listeners.contains(where: listener.collides) {
             refuse(
                 metrics, "listeners",
-                because: "\(metrics)=\(values.string(metrics)) has a port that listeners has, too")
+                because:
+                    "\(metrics)=\(values.string(metrics)) uses a port that is also in listeners")
         }
         addresses.console = page(console, Listener.consoleName, &addresses.protocols)
         let hasLogin = isSet("console.password") || !values.string("authorizer.class.name").isEmpty
@@ -183,13 +185,13 @@ extension ConfigurationLoader {
             if !all.contains(where: { $0.name == listener.name }) {
                 refuse(
                     key, "listeners",
-                    because: "\(key) names \(listener.name), which is none of the listeners")
+                    because: "\(key) names \(listener.name), which is not in listeners")
             }
             if isEveryAddress(listener) {
                 refuse(
                     key,
-                    because: "\(key): nobody can connect to \(listener): write a name or address"
-                        + " that clients can reach")
+                    because: "\(key): clients cannot connect to \(listener): use a name or address "
+                        + "that they can reach")
             }
         }
         return given
@@ -201,9 +203,9 @@ extension ConfigurationLoader {
         if own == nil, isEveryAddress(listener) {
             refuse(
                 "advertised.listeners", "listeners",
-                because: "listeners: \(listener) is every address, and clients must be told"
-                    + " one: set advertised.listeners=\(listener.name)://<name or address>:"
-                    + "\(listener.port)")
+                because: "listeners: \(listener) binds all addresses, so clients need one to "
+                    + "connect to: set advertised.listeners=\(listener.name)://<name or "
+                    + "address>:\(listener.port)")
         }
         // Kafka advertises the machine's name where no host is given.
         let told = own ?? listener
@@ -223,13 +225,15 @@ extension ConfigurationLoader {
             return names.contains("PLAINTEXT") ? "PLAINTEXT" : names.first ?? "PLAINTEXT"
         }
         if isSet(key), older != nil {
-            refuse(key, because: "\(key) and security.inter.broker.protocol say the same: set one")
+            refuse(
+                key, because: "\(key) and security.inter.broker.protocol are both set: set only one"
+            )
         }
         if roles.contains(.broker), !names.contains(name) {
             refuse(
                 key, "listeners", "controller.listener.names",
-                because: "\(key)=\(name) is none of the listeners for brokers:"
-                    + " \(names.joined(separator: ", "))")
+                because: "\(key)=\(name) is not one of the broker listeners: "
+                    + "\(names.joined(separator: ", "))")
         }
         return name
     }

@@ -27,7 +27,7 @@ extension ConfigurationLoader {
         }
         if roles.isEmpty {
             refuse(
-                "process.roles", because: "process.roles names none: a node has at least one role")
+                "process.roles", because: "process.roles is empty: a node needs at least one role")
         }
     }
 
@@ -40,7 +40,7 @@ extension ConfigurationLoader {
         if directories == [""] {
             refuse("log.dir", because: "neither log.dirs nor log.dir names a directory")
         } else if directories.contains(where: \.isEmpty) {
-            refuse("log.dirs", because: "log.dirs names an empty directory between its commas")
+            refuse("log.dirs", because: "log.dirs has an empty entry")
         } else if Set(directories).count < directories.count {
             refuse("log.dirs", because: "log.dirs names a directory twice")
         } else if let metadata = values.metadataLogDirectory, !directories.contains(metadata) {
@@ -80,13 +80,14 @@ extension ConfigurationLoader {
             if voters.isEmpty, servers.isEmpty {
                 refuse(
                     "process.roles", voterKey, serverKey,
-                    because: "a broker beside controllers has to know them: set \(voterKey)")
+                    because: "a broker must know its controllers: set \(voterKey)")
             }
             if isVoter {
                 refuse(
                     voterKey, "process.roles", "node.id", "broker.id",
-                    because: "\(voterKey) names node \(node), this one, which is no controller:"
-                        + " add controller to process.roles, or take it out of the voters")
+                    because:
+                        "\(voterKey) names this node (\(node)), which is not a controller: add "
+                        + "controller to process.roles, or remove it from the voters")
             }
             return
         }
@@ -94,8 +95,8 @@ extension ConfigurationLoader {
             refuse(
                 voterKey, "node.id", "broker.id",
                 because:
-                    "\(voterKey) does not name node \(node), this one: name it on every node; or,"
-                    + " where voters are added while the cluster runs, set \(serverKey) instead")
+                    "\(voterKey) does not name this node (\(node)): add it on every node; or, "
+                    + "to add voters while the cluster runs, set \(serverKey) instead")
         }
         if hasOthers, addresses.controllerListeners.isEmpty {
             refuse(
@@ -117,8 +118,8 @@ extension ConfigurationLoader {
         if values.int64("max.connections.per.ip") == 0, addresses.connectionLimits.isEmpty {
             refuse(
                 "max.connections.per.ip", "max.connections.per.ip.overrides",
-                because: "max.connections.per.ip=0 lets nobody connect unless"
-                    + " max.connections.per.ip.overrides names somebody")
+                because: "max.connections.per.ip=0 blocks all connections unless "
+                    + "max.connections.per.ip.overrides is set")
         }
         let message = values.int64("message.max.bytes")
         if message > request {

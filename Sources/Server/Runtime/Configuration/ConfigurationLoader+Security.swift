@@ -23,7 +23,7 @@ extension ConfigurationLoader {
         }
         let (user, password) = ("sasl.scram.initial.user", "sasl.scram.initial.password")
         if isSet(user) != isSet(password) {
-            refuse(user, password, because: "\(user) and \(password) belong together: set both")
+            refuse(user, password, because: "\(user) and \(password) must be set together")
         }
         for user in values.string("super.users").split(separator: ";") where Principal(user) == nil
         {
@@ -36,8 +36,8 @@ extension ConfigurationLoader {
     }
 
     private static let noScram =
-        "controllers cannot take SCRAM, since votes come before the metadata that holds its passwords."
-        + " Use mutual TLS, or PLAIN over TLS"
+        "controllers cannot use SCRAM, because elections happen before the metadata with its "
+        + "credentials is available. Use mutual TLS, or PLAIN over TLS"
 
     private mutating func checkNoScram(on listener: String) {
         guard mechanisms(of: listener).contains(where: { ScramMechanism(name: $0) != nil }) else {
@@ -54,7 +54,8 @@ extension ConfigurationLoader {
         guard let mechanism = values.optionalText(key) else {
             return refuse(
                 key,
-                because: "nodes log in at listener \(peer.name): name their mechanism in \(key)")
+                because:
+                    "nodes authenticate on listener \(peer.name): set their mechanism in \(key)")
         }
         if key == "sasl.mechanism.controller.protocol", ScramMechanism(name: mechanism) != nil {
             refuse(key, because: "\(Self.noScram): \(key)=PLAIN")
@@ -76,8 +77,9 @@ extension ConfigurationLoader {
             if isMeant { continue }
             refuse(
                 name, "listeners",
-                because: "\(name) is for none of the listeners: write"
-                    + " \(ConfigurationKey.listenerPrefix)NAME.SETTING with a listener's name in lower case"
+                because: "\(name) matches no listener: write "
+                    + "\(ConfigurationKey.listenerPrefix)NAME.SETTING with the listener's name "
+                    + "in lower case"
             )
         }
     }
@@ -88,8 +90,8 @@ extension ConfigurationLoader {
         if isSet("ssl.keystore.certificate.chain"), isSet("ssl.keystore.key") { return }
         refuse(
             "listeners", "ssl.keystore.location",
-            because: "listeners: \(listener) speaks \(kind.name) and has no certificate: set"
-                + " ssl.keystore.location to a PEM file with the certificate and its private key")
+            because: "listeners: \(listener) uses \(kind.name) and has no certificate: set "
+                + "ssl.keystore.location to a PEM file with the certificate and its private key")
     }
 
     private mutating func checkMechanisms(of listener: Listener, _ kind: SecurityProtocol) {
@@ -98,7 +100,7 @@ extension ConfigurationLoader {
         if mechanisms.isEmpty {
             refuse(
                 key, "listeners",
-                because: "listeners: \(listener) speaks \(kind.name), and \(key) names no mechanism"
+                because: "listeners: \(listener) uses \(kind.name), but \(key) names no mechanism"
             )
         }
         let keys = "sasl.oauthbearer.jwks.endpoint.url"
@@ -108,7 +110,7 @@ extension ConfigurationLoader {
             refuse(
                 keys, key,
                 because:
-                    "OAUTHBEARER on \(listener.name) takes signed tokens only: set \(keys) to the issuer's keys"
+                    "OAUTHBEARER on \(listener.name) accepts only signed tokens: set \(keys) to the issuer's keys"
             )
         }
         guard mechanisms.contains("PLAIN") else { return }

@@ -94,7 +94,7 @@ package struct ConfigurationLoader {
             case .withoutEffect:
                 if !withoutEffect.contains(name) { withoutEffect.append(name) }
             case .refused(let reason):
-                problems.append("\(property.origin): \(name) cannot be had: \(reason)")
+                problems.append("\(property.origin): \(name) is not supported: \(reason)")
             case nil: problems.append("\(property.origin): \(unknown(name))")
             }
         }
@@ -106,7 +106,7 @@ package struct ConfigurationLoader {
         guard let key = ConfigurationKey.broker(name) else { return }
         if let earlier = written[name], property.origin != CommandLineOrigin.override {
             warnings.append(
-                "\(property.origin): \(name) was set at \(earlier.origin) too; this one counts")
+                "\(property.origin): \(name) was also set at \(earlier.origin); this value is used")
         }
         written[name] = property
         if case .none(let reason) = key.effect {

@@ -11,7 +11,7 @@ package enum ConfigurationRules {
         }
         if let problem = key.problem(with: value) { return "\(name)=\(value) \(problem)" }
         if name == "remote.storage.enable", ConfigurationText.boolean(value) == true {
-            return "remote.storage.enable=true cannot be had: tiered storage is not offered"
+            return "remote.storage.enable=true is not supported: there is no tiered storage"
         }
         return nil
     }
@@ -38,11 +38,11 @@ package enum ConfigurationRules {
             if KnownKeys.changeable(name) != nil { return nil }
             switch KnownKeys.answer(to: name, value: value) {
             case .withoutEffect: return readAtStart(name)
-            case .refused(let reason): return "\(name) cannot be had: \(reason)"
+            case .refused(let reason): return "\(name) is not supported: \(reason)"
             case nil: break
             }
             let names = ConfigurationKey.brokerKeys.map(\.name)
-            return "\(name) is no broker setting" + didYouMean(name, among: names)
+            return "\(name) is not a broker setting" + didYouMean(name, among: names)
         }
         if let problem = key.problem(with: value) {
             return "\(name)\(key.isSensitive ? "" : "=\(value)") \(problem)"
@@ -51,7 +51,7 @@ package enum ConfigurationRules {
     }
 
     private static func readAtStart(_ name: String) -> String {
-        "\(name) is read at start only: set it in server.properties and start again"
+        "\(name) is read only at startup: set it in server.properties and restart"
     }
 
     /// What is wrong between the settings of a broker, those that were changed while it runs included,
@@ -64,10 +64,10 @@ package enum ConfigurationRules {
     package static func validateGroup(_ name: String, _ value: String) -> String? {
         guard let key = ConfigurationKey.group(name) else {
             for kind in ["share", "streams"] where name.hasPrefix("\(kind).") {
-                return "\(name) is a setting of \(kind) groups, and there are none here"
+                return "\(name) is a setting of \(kind) groups, which are not supported"
             }
             let names = ConfigurationKey.ownGroupKeys.map(\.name)
-            return "\(name) is no group setting" + didYouMean(name, among: names)
+            return "\(name) is not a group setting" + didYouMean(name, among: names)
         }
         return key.problem(with: value).map { "\(name)=\(value) \($0)" }
     }

@@ -8,14 +8,14 @@ struct FeatureOptions {
     static let names = [release, feature]
 
     static let help = """
-          --release-version V    with --format: the cluster begins as one of that release of Kafka, such as
-                                 3.9, so that nodes of it can join
-          --feature NAME=LEVEL   with --format: the cluster begins with this feature at this level
+          --release-version V    with --format: start the cluster at this Kafka release, such as
+                                 3.9, so that nodes of that release can join
+          --feature NAME=LEVEL   with --format: start the cluster with this feature level
         """
 
     static let unused =
-        "\(release) and \(feature) go with --format CLUSTER-ID; 'apus feature upgrade' changes a"
-        + " cluster that runs"
+        "\(release) and \(feature) require --format CLUSTER-ID; use 'apus feature upgrade' for "
+        + "a running cluster"
 
     private var version: String?
     private var named: [(name: String, level: Int16)] = []

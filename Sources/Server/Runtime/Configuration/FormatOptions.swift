@@ -10,13 +10,13 @@ struct FormatOptions {
     static let names = ["--format", standalone, listed, none]
 
     static let help = """
-          --format CLUSTER-ID    make the log directories ready for a cluster of several nodes, and exit.
+          --format CLUSTER-ID    format the log directories for a multi-node cluster, and exit.
                                  Without controller.quorum.voters a controller needs one of these, too:
-            --standalone         it begins the metadata quorum alone, and others are added
+            --standalone         start the metadata quorum alone; others are added later
             --initial-controllers ID@HOST:PORT:DIRECTORY-ID,...
-                                 it begins the quorum with these, which are given the same list
+                                 start the quorum with these voters, which all get the same list
             --no-initial-controllers
-                                 it comes to a quorum that is there, and is added later
+                                 join an existing quorum, to be added as a voter later
         """
 
     private(set) var clusterID: String?
@@ -49,7 +49,7 @@ struct FormatOptions {
         _ configuration: BrokerConfiguration, _ features: InitialFeatures?
     ) -> Parsed<NodeFormat>? {
         guard let clusterID else {
-            return choices.first.map { .problem("\($0.name) goes with --format CLUSTER-ID") }
+            return choices.first.map { .problem("\($0.name) requires --format CLUSTER-ID") }
         }
         switch voters(configuration) {
         case .value(let voters):
@@ -66,17 +66,19 @@ struct FormatOptions {
         guard let choice = choices.first else {
             if !isController || hasNamed || configuration.quorum.isAlone { return .value(.unnamed) }
             return .problem(
-                "--format: say who votes first: \(Self.standalone), \(Self.listed), or"
-                    + " \(Self.none) where the cluster has controllers already")
+                "--format: choose the initial voters with \(Self.standalone) or "
+                    + "\(Self.listed), or use \(Self.none) if the cluster already has controllers")
         }
         if choices.count > 1 {
-            return .problem("\(choice.name) and \(choices[1].name) exclude each other")
+            return .problem("\(choice.name) and \(choices[1].name) cannot be combined")
         }
-        if !isController { return .problem("\(choice.name) is for controllers, and this is none") }
+        if !isController {
+            return .problem("\(choice.name) is for controllers, and this node is not one")
+        }
         if hasNamed {
             return .problem(
-                "\(choice.name): controller.quorum.voters names the voters already. Take it out, and"
-                    + " set controller.quorum.bootstrap.servers")
+                "\(choice.name): controller.quorum.voters already names the voters. Remove "
+                    + "it, and set controller.quorum.bootstrap.servers")
         }
         if configuration.controllerListeners.isEmpty {
             return .problem("\(choice.name) needs a listener for controllers")
@@ -111,8 +113,8 @@ struct FormatOptions {
         }
         if !voters.contains(where: { $0.id == configuration.nodeID }) {
             return .problem(
-                "\(listed) does not name node \(configuration.nodeID), this one: a controller that is"
-                    + " added later is formatted with \(none)")
+                "\(listed) does not name this node (\(configuration.nodeID)): format a "
+                    + "controller that is added later with \(none)")
         }
         return .value(.listed(voters))
     }

@@ -23,15 +23,15 @@ extension ConfigurationKey {
         inheriting(
             GroupConfiguration.heartbeat, from: "group.consumer.heartbeat.interval.ms",
             """
-            Milliseconds between two heartbeats of a member, from its next one on. Lies between \
+            Milliseconds between a member's heartbeats, from its next one on. Must be between \
             group.consumer.min.heartbeat.interval.ms and group.consumer.max.heartbeat.interval.ms.
             """),
         inheriting(
             GroupConfiguration.session, from: "group.consumer.session.timeout.ms",
             """
-            Milliseconds after which a member that is not heard of is out, from its next heartbeat \
-            on. Lies between group.consumer.min.session.timeout.ms and \
-            group.consumer.max.session.timeout.ms, and is more than the heartbeats' interval.
+            Milliseconds without a heartbeat after which a member is removed, from its next \
+            heartbeat on. Must be between group.consumer.min.session.timeout.ms and \
+            group.consumer.max.session.timeout.ms, and greater than the heartbeat interval.
             """),
     ]
 }

@@ -25,7 +25,7 @@ enum KnownKeys {
 
     /// The line for the operator who sets some of them.
     static func warning(about names: [String]) -> String {
-        "settings of Kafka that have no effect here: \(names.joined(separator: ", "))"
+        "Kafka settings that have no effect here: \(names.joined(separator: ", "))"
     }
 
     /// A declaration for one that Kafka changes while a broker runs; nil for any other.
@@ -37,7 +37,7 @@ enum KnownKeys {
             where: name.hasSuffix)
         return ConfigurationKey(
             name, isSecret ? .password : .string, default: nil, .low, update: .clusterWide,
-            effect: .none("it is a setting of Kafka"), "A setting of Kafka without effect here.")
+            effect: .none("it is a Kafka setting"), "A Kafka setting that has no effect here.")
     }
 
     private static let changeablePrefixes = ["remote.log.manager."]
@@ -56,7 +56,7 @@ enum KnownKeys {
         ),
         (
             "config.providers",
-            "values from elsewhere are not fetched: write the value itself, or use --override"
+            "config providers are not supported: write the value itself, or use --override"
         ),
     ]
 
@@ -70,7 +70,7 @@ enum KnownKeys {
             "Java classes cannot be run: see ssl.principal.mapping.rules"
         ),
         "client.quota.callback.class": ("", "quota callbacks in Java classes cannot be run"),
-        "remote.log.storage.system.enable": ("false", "tiered storage is not offered"),
+        "remote.log.storage.system.enable": ("false", "tiered storage is not supported"),
         "control.plane.listener.name": ("", "Kafka has it in ZooKeeper mode only"),
     ]
 

@@ -57,10 +57,10 @@ extension Listener {
         if host.hasPrefix("["), host.hasSuffix("]") {
             host = host.dropFirst().dropLast()
             guard host.utf8.allSatisfy(isAddressByte) else {
-                return .problem("an IPv6 address stands between the brackets")
+                return .problem("the brackets must contain an IPv6 address")
             }
         } else if host.contains(":") {
-            return .problem("an IPv6 address stands in brackets")
+            return .problem("an IPv6 address must be in brackets")
         } else if !host.utf8.allSatisfy(isNameByte) {
             return .problem("a host has letters, digits, - _ . only")
         }

@@ -1,4 +1,4 @@
-private let tiering = ConfigurationKey.Effect.none("tiered storage is not offered")
+private let tiering = ConfigurationKey.Effect.none("tiered storage is not supported")
 
 extension ConfigurationKey {
     /// Every broker setting that the server knows, by group.
@@ -95,57 +95,58 @@ extension ConfigurationKey {
     private static let storageTopicKeys: [ConfigurationKey] = [
         topic(
             "segment.bytes", from: "log.segment.bytes",
-            "The size at which the log goes on in a new file."),
+            "The size at which the log rolls to a new segment."),
         topic(
             "segment.ms", from: "log.roll.ms",
             or: [Synonym(name: "log.roll.hours", factor: 3_600_000)],
-            "The age in milliseconds at which the log goes on in a new file, even a small one."),
+            "The age in milliseconds at which the log rolls to a new segment, even if the current one is not full."
+        ),
         topic(
             "segment.jitter.ms", from: "log.roll.jitter.ms",
             or: [Synonym(name: "log.roll.jitter.hours", factor: 3_600_000)],
-            "Up to so many milliseconds, by chance, come off segment.ms."),
+            "The maximum random jitter subtracted from segment.ms."),
         topic(
             "segment.index.bytes", from: "log.index.size.max.bytes",
-            "The size at which an index is full and the log goes on in a new file."),
+            "The maximum size of an index. A full index rolls the segment."),
         topic(
             "index.interval.bytes", from: "log.index.interval.bytes",
-            "An index entry is written after about so many bytes of records."),
+            "The approximate number of record bytes between index entries."),
         topic(
             "flush.messages", from: "log.flush.interval.messages",
-            "After so many records the log is written through to the disk; 1: after each."),
+            "The number of records after which the log is flushed to disk; 1 flushes after each."),
         topic(
             "flush.ms", from: "log.flush.interval.ms",
             or: [Synonym(name: "log.flush.scheduler.interval.ms", factor: 1)],
-            "Milliseconds after which appended records are written through to the disk."),
+            "Milliseconds after which appended records are flushed to disk."),
         topic(
             "acknowledge.after.flush", from: "log.acknowledge.after.flush",
             """
-            Whether acks=1 and acks=all are answered only when the records are on disk: with acks=1 on \
-            the leader's, with acks=all on those of all replicas in sync. Apus' own setting: Kafka has \
-            none like it.
+            Whether produce requests are acknowledged only once the records are on disk: the \
+            leader's with acks=1, and that of every in-sync replica with acks=all. Apus only.
             """),
         topic(
             "retention.bytes", from: "log.retention.bytes",
-            "The size of a partition beyond which its oldest segments go; negative: no limit."),
+            "The partition size above which the oldest segments are deleted; negative for no limit."
+        ),
         topic(
             "retention.ms", from: "log.retention.ms",
             or: [
                 Synonym(name: "log.retention.minutes", factor: 60_000),
                 Synonym(name: "log.retention.hours", factor: 3_600_000),
             ],
-            "The age in milliseconds beyond which segments go; -1: none goes for its age."),
+            "The age in milliseconds after which segments are deleted; -1 for no limit."),
         topic(
             "cleanup.policy", from: "log.cleanup.policy",
             """
-            What becomes of old records: delete (with their segment, by age and size), compact (to \
-            the last one of each key), or both.
+            What happens to old records: delete removes whole segments by age and size, compact \
+            keeps the latest record of each key. Both may be set.
             """),
         topic(
             "file.delete.delay.ms", from: "log.segment.delete.delay.ms",
-            "Milliseconds from a file's taking out of the log to its removal from the disk."),
+            "Milliseconds between removing a segment from the log and deleting its files."),
         topic(
             "preallocate", from: "log.preallocate", effect: .none("files grow as they are written"),
-            "Whether a new segment file takes all its space at once."),
+            "Whether a new segment file is preallocated."),
         .init(
             "internal.segment.bytes", .int, default: nil, limit: .atLeast(14), .low,
             update: .clusterWide,
@@ -156,48 +157,48 @@ extension ConfigurationKey {
     private static let recordTopicKeys: [ConfigurationKey] = [
         topic(
             "max.message.bytes", from: "message.max.bytes",
-            "The largest record batch taken from a producer, as compressed."),
+            "The largest record batch accepted from a producer, after compression."),
         topic(
             "message.timestamp.type", from: "log.message.timestamp.type",
-            "Whether records keep their producer's time or get the time of their append."),
+            "Whether records keep the producer's timestamp or get the log append time."),
         topic(
             "message.timestamp.before.max.ms", from: "log.message.timestamp.before.max.ms",
-            "Records with a time further back than this many milliseconds are refused."),
+            "Records with a timestamp more than this many milliseconds in the past are rejected."),
         topic(
             "message.timestamp.after.max.ms", from: "log.message.timestamp.after.max.ms",
-            "Records with a time further ahead than this many milliseconds are refused."),
+            "Records with a timestamp more than this many milliseconds in the future are rejected."),
         topic(
             "validate.records", from: "log.validate.records",
             """
-            Whether each record from a producer is read before it is stored; false is for producers \
-            one trusts. Apus' own setting: Kafka always reads them.
+            Whether every produced record is validated. Use false only with trusted producers. \
+            Apus only; Kafka always validates.
             """),
         topic(
             "compression.type", from: "compression.type",
             """
-            How batches are stored: producer keeps them as they come, anything else recompresses \
-            those that differ.
+            The codec of stored batches. producer keeps the producer's codec; any other value \
+            recompresses batches that differ.
             """),
         topic(
             "compression.gzip.level", from: "compression.gzip.level",
-            "The level where compression.type is gzip; -1 is gzip's own default."),
+            "The compression level if compression.type is gzip; -1 is gzip's default."),
         topic(
             "compression.lz4.level", from: "compression.lz4.level",
-            "The level where compression.type is lz4."),
+            "The compression level if compression.type is lz4."),
         topic(
             "compression.zstd.level", from: "compression.zstd.level",
-            "The level where compression.type is zstd."),
+            "The compression level if compression.type is zstd."),
         topic(
             "min.insync.replicas", from: "min.insync.replicas",
             """
-            Replicas that must be in sync for a produce request with acks=all to be taken; all of \
-            them where a topic has fewer.
+            The number of in-sync replicas that a produce request with acks=all requires, or all \
+            replicas if the topic has fewer.
             """),
         topic(
             "unclean.leader.election.enable", from: "unclean.leader.election.enable",
             """
-            Whether a replica out of sync may lead when no other has been left for as long as \
-            `broker.session.timeout.ms`, at the price of records.
+            Whether an out-of-sync replica may become leader when no other has been available for \
+            `broker.session.timeout.ms`. This can lose records.
             """),
     ]
 
@@ -205,8 +206,8 @@ extension ConfigurationKey {
         topic(
             "delete.retention.ms", from: "log.cleaner.delete.retention.ms",
             """
-            Milliseconds that a deletion marker stays in a compacted log, from the first cleaning \
-            that finds it on: a consumer that reads the log from its start in that time sees it.
+            Milliseconds that a tombstone stays in a compacted log, from the first cleaning that \
+            finds it. A consumer that reads the whole log within that time sees it.
             """),
         topic(
             "min.compaction.lag.ms", from: "log.cleaner.min.compaction.lag.ms",
@@ -215,11 +216,11 @@ extension ConfigurationKey {
             "max.compaction.lag.ms", from: "log.cleaner.max.compaction.lag.ms",
             """
             The age in milliseconds at which records must be compacted, however few they are. The \
-            newest segment is left at that age at the latest.
+            active segment is rolled at that age at the latest.
             """),
         topic(
             "min.cleanable.dirty.ratio", from: "log.cleaner.min.cleanable.ratio",
-            "The share of a log that must be new since the last compaction to start the next."),
+            "The fraction of a log that must be dirty before it is compacted."),
     ]
 
     /// Kept for their time: nothing acts on these yet.
@@ -241,7 +242,7 @@ extension ConfigurationKey {
             """),
         .init(
             "remote.storage.enable", .boolean, default: "false", .medium, update: .clusterWide,
-            effect: tiering, "Whether old segments move to remote storage; only false is taken."),
+            effect: tiering, "Whether old segments move to remote storage; only false is accepted."),
         .init(
             "remote.log.copy.disable", .boolean, default: "false", .medium, update: .clusterWide,
             effect: tiering, "Whether copying to remote storage is suspended."),
@@ -254,11 +255,12 @@ extension ConfigurationKey {
             "local.retention.ms", .long, default: "-2", limit: .atLeast(-2), .medium,
             update: .clusterWide,
             effect: tiering,
-            "The age at which segments that are in remote storage go locally; -2: retention.ms."),
+            "The age at which local copies of remote segments are deleted; -2 means retention.ms."),
         .init(
             "local.retention.bytes", .long, default: "-2", limit: .atLeast(-2), .medium,
             update: .clusterWide,
             effect: tiering,
-            "The size at which segments in remote storage go locally; -2: retention.bytes."),
+            "The size at which local copies of remote segments are deleted; -2 means retention.bytes."
+        ),
     ]
 }
