@@ -1,6 +1,6 @@
 FROM debian:bookworm-slim
 COPY apus.deb /tmp/
-RUN apt-get update && apt-get install -y --no-install-recommends /tmp/apus.deb && \
+RUN apt-get update && apt-get install -y --no-install-recommends /tmp/apus.deb libssl3 && \
     rm -rf /tmp/apus.deb /var/lib/apt/lists/*
 COPY run health /etc/kafka/docker/
 RUN install -d -o apus -g apus /var/lib/kafka/data /mnt/shared/config
