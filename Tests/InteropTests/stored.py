@@ -1,0 +1,270 @@
+"""Starts brokers on a directory that an earlier release stored, and compares what they serve.
+
+    stored.py BROKERD DESCRIPTION.json SCRATCH
+
+The README beside the archives explains the JSON file. A cluster's ports are fixed, so run this in
+a network namespace, as `cases/stored.py` does.
+"""
+
+import json
+import re
+import sys
+import tarfile
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import wire
+from broker import Broker
+from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka.admin import AdminClient
+from definitions import API, errors
+from harness import require
+
+Json = dict[str, Any]
+
+# Resource types and the sources of explicitly set values, as in DescribeConfigs.
+TOPIC, BROKER, GROUP = 2, 4, 32
+OWN_SOURCES = {TOPIC: {1}, BROKER: {2, 3}, GROUP: {8}}
+ACL_OPERATIONS = {2: "ALL", 3: "READ", 4: "WRITE", 5: "CREATE", 6: "DELETE", 8: "DESCRIBE"}
+ACL_RESOURCES = {2: "TOPIC", 3: "GROUP", 4: "CLUSTER", 5: "TRANSACTIONAL_ID"}
+
+
+def ask(address: str, api: str, version: int, request: Json) -> Json:
+    with wire.Connection(address) as connection:
+        return API(api, version).ask(connection, request)
+
+
+def hexadecimal(data: bytes | None) -> str | None:
+    return None if data is None else data.hex()
+
+
+def same(what: str, expected: object, found: object) -> None:
+    assert found == expected, f"{what}: {found}, expected {expected}"
+
+
+def read(address: str, partitions: list[tuple[str, int]], isolation: str) -> dict[Any, list[Any]]:
+    """The records of each partition, in the form of the JSON file."""
+    consumer = Consumer(
+        {
+            "bootstrap.servers": address,
+            "group.id": "unused",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+            "check.crcs": True,
+            "isolation.level": isolation,
+            "fetch.wait.max.ms": 10,
+        }
+    )
+    earliest = -2
+    consumer.assign([TopicPartition(topic, index, earliest) for topic, index in partitions])
+    records: dict[Any, list[Any]] = {partition: [] for partition in partitions}
+    unfinished = set(partitions)
+    while unfinished:
+        message = consumer.poll(30)
+        assert message is not None, f"no end of {sorted(unfinished)}"
+        partition = (message.topic(), message.partition())
+        if message.error():
+            assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+            unfinished.discard(partition)
+            continue
+        headers = [[name, hexadecimal(value)] for name, value in message.headers() or []]
+        key, value = hexadecimal(message.key()), hexadecimal(message.value())
+        records[partition].append([message.offset(), message.timestamp()[1], key, value, headers])
+    consumer.close()
+    return records
+
+
+def settings(address: str, kind: int, name: str) -> Json:
+    resource = {"resourceType": kind, "resourceName": name, "configurationKeys": None}
+    [result] = ask(address, "DescribeConfigs", 4, {"resources": [resource]})["results"]
+    own = [entry for entry in result["configs"] if entry["configSource"] in OWN_SOURCES[kind]]
+    return {entry["name"]: entry["value"] for entry in own}
+
+
+def metadata(address: str) -> Json:
+    return ask(address, "Metadata", 8, {"topics": None})
+
+
+def topics(address: str) -> Json:
+    replicas = {
+        topic["name"]: [
+            partition["replicaNodes"]
+            for partition in sorted(topic["partitions"], key=lambda one: one["partitionIndex"])
+        ]
+        for topic in metadata(address)["topics"]
+        if not topic["isInternal"]
+    }
+    partitions = [(name, index) for name, lists in replicas.items() for index in range(len(lists))]
+    records = read(address, partitions, "read_uncommitted")
+    return {
+        name: {
+            "settings": settings(address, TOPIC, name),
+            "partitions": [
+                {"records": records[name, index], "replicas": nodes}
+                for index, nodes in enumerate(lists)
+            ],
+        }
+        for name, lists in replicas.items()
+    }
+
+
+def groups(addresses: list[str]) -> Json:
+    found = {}
+    for address in addresses:
+        for group in ask(address, "ListGroups", 5, {})["groups"]:
+            response = ask(address, "OffsetFetch", 7, {"groupId": group["groupId"], "topics": None})
+            offsets = {
+                # The client that committed these sent a C string's terminator, and hides it again.
+                f"{topic['name']}:{one['partitionIndex']}": [
+                    one["committedOffset"],
+                    one["metadata"].removesuffix("\0"),
+                ]
+                for topic in response["topics"]
+                for one in topic["partitions"]
+            }
+            found[group["groupId"]] = {"type": group["groupType"].upper(), "offsets": offsets}
+    return found
+
+
+def acls(address: str) -> list[str]:
+    # 1 matches any value, and so does null.
+    anything = {
+        **dict.fromkeys(["resourceTypeFilter", "patternTypeFilter", "operation"], 1),
+        **dict.fromkeys(["resourceNameFilter", "principalFilter", "hostFilter"]),
+        "permissionType": 1,
+    }
+    return sorted(
+        " ".join(
+            [
+                {2: "DENY", 3: "ALLOW"}[acl["permissionType"]],
+                acl["principal"],
+                acl["host"],
+                ACL_OPERATIONS[acl["operation"]],
+                ACL_RESOURCES[resource["resourceType"]],
+                {3: "LITERAL", 4: "PREFIXED"}[resource["patternType"]],
+                resource["resourceName"],
+            ]
+        )
+        for resource in ask(address, "DescribeAcls", 3, anything)["resources"]
+        for acl in resource["acls"]
+    )
+
+
+def users(address: str) -> Json:
+    names = {1: "SCRAM_SHA_256", 2: "SCRAM_SHA_512"}
+    return {
+        user["user"]: sorted(
+            f"{names[one['mechanism']]} {one['iterations']}" for one in user["credentialInfos"]
+        )
+        for user in ask(address, "DescribeUserScramCredentials", 0, {"users": None})["results"]
+    }
+
+
+def quotas(address: str) -> Json:
+    return {
+        ",".join(f"{part['entityType']}={part['entityName']}" for part in entry["entity"]): {
+            quota["key"]: quota["value"] for quota in entry["values"]
+        }
+        for entry in ask(address, "DescribeClientQuotas", 1, {})["entries"]
+    }
+
+
+def check_state(addresses: list[str], state: Json) -> None:
+    address = addresses[0]
+    readers = {
+        "cluster": lambda: metadata(address)["clusterId"],
+        "broker settings": lambda: settings(address, BROKER, "1"),
+        "group settings": lambda: settings(address, GROUP, "modern"),
+        "groups": lambda: groups(addresses),
+        "acls": lambda: acls(address),
+        "users": lambda: users(address),
+        "quotas": lambda: quotas(address),
+        "topics": lambda: topics(address),
+    }
+    for part, expected in state.items():
+        # Coordinators load, and high watermarks catch up, after the ready line.
+        require(part, expected, readers[part])
+
+
+def abort_open_transactions(addresses: list[str]) -> int:
+    """Aborts each open transaction by fencing its producer. Returns how many there were."""
+    count = 0
+    for address in addresses:
+        listed = ask(address, "ListTransactions", 0, {"stateFilters": ["Ongoing"]})
+        for transaction in listed["transactionStates"]:
+            request = {
+                "transactionalId": transaction["transactionalId"],
+                "transactionTimeoutMs": 1000,
+            }
+            fence = partial(ask, address, "InitProducerId", 1, request)
+            require("fencing", set(), lambda fence=fence: errors(fence()))
+            count += 1
+    return count
+
+
+def check_transactions(addresses: list[str], committed: list[list[int]]) -> None:
+    """The open transaction hides what follows it. `committed` holds once it has been aborted."""
+    partitions = [("ledger", index) for index in range(len(committed))]
+
+    def visible() -> list[list[int]]:
+        records = read(addresses[0], partitions, "read_committed")
+        return [[record[0] for record in records[partition]] for partition in partitions]
+
+    for before, after in zip(visible(), committed, strict=True):
+        assert before != after and before == after[: len(before)], f"{before} is visible too early"
+    require("open transactions", 1, lambda: abort_open_transactions(addresses))
+    require("committed offsets of ledger", committed, visible)
+
+
+def check_retry(address: str, batch: Json) -> None:
+    """A retry of the producer's last batch gets its old offset, and no id is given out twice."""
+    cluster = metadata(address)
+    [topic] = [topic for topic in cluster["topics"] if topic["name"] == "once"]
+    [leader] = [b for b in cluster["brokers"] if b["nodeId"] == topic["partitions"][0]["leaderId"]]
+    producer = (batch["producer"], 0, batch["sequence"])
+    records = wire.batch([b"retry"], timestamp=batch["time"], producer=producer)
+    with wire.Connection(f"{leader['host']}:{leader['port']}") as connection:
+        response = connection.ask(wire.PRODUCE, 3, wire.produce_body("once", 0, records))
+        same("the retry's error and offset", (0, batch["offset"]), wire.read_produced(response))
+        init = API("InitProducerId", 1)
+        request = {"transactionalId": None}
+        require("InitProducerId", set(), lambda: errors(init.ask(connection, request)))
+        assert init.ask(connection, request)["producerId"] > max(batch["ids given"]), "id reused"
+
+
+def check_login(node: Broker, login: Json) -> None:
+    [address] = re.findall(r"SASL_PLAINTEXT://([\d.]+:\d+)", node.ready_line)
+    client = AdminClient(
+        {"bootstrap.servers": address, "security.protocol": "SASL_PLAINTEXT", **login}
+    )
+    assert "orders" in client.list_topics(timeout=30).topics, "the user does not see her topic"
+
+
+def check(brokerd: str, path: Path, scratch: Path) -> None:
+    description = json.loads(path.read_text())
+    with tarfile.open(path.with_suffix(".tar.xz")) as archive:
+        archive.extractall(scratch, filter="data")
+    nodes = []
+    for name, lines in description["nodes"].items():
+        overrides = dict(line.split("=", 1) for line in lines)
+        overrides |= {"log.dirs": str(scratch / name), "log.cleaner.enable": "false"}
+        nodes.append(Broker(brokerd, scratch / f"{name}-log", overrides))
+    try:
+        # No node of a cluster is ready until a majority runs.
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            addresses = [node.address for node in pool.map(Broker.start, nodes)]
+        check_state(addresses, description["state"])
+        if "committed" in description:
+            check_transactions(addresses, description["committed"])
+        check_retry(addresses[0], description["idempotent"])
+        if "login" in description:
+            check_login(nodes[0], description["login"])
+    finally:
+        for node in nodes:
+            node.__exit__()
+
+
+if __name__ == "__main__":
+    check(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]))
