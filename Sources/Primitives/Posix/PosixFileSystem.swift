@@ -7,6 +7,8 @@ extension FileError {
         FileError(operation: operation, path: path, code: errno)
     }
 
+    /// The code of a full disk.
+    package static var noSpace: CInt { ENOSPC }
     public var isNoSpace: Bool { code == ENOSPC || code == EDQUOT }
     public var isMissing: Bool { code == ENOENT }
     /// The file is there, and its content cannot be had: the device does not read it, or its size

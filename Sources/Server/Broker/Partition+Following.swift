@@ -66,7 +66,8 @@ extension Partition {
         do throws(LogError) { try log.flush() } catch { throw Refusal(error) }
     }
 
-    /// Cuts the log, so that it ends at the offset that `target` gives. Blocks.
+    /// Cuts the log, so that it ends at the offset that `target` gives. If that is below the high watermark,
+    /// the tail is set aside first, and the log is left as it is if that fails. Blocks.
     func cut(
         in epoch: LeaderEpoch, at target: (Log) throws(LogError) -> Offset
     ) throws(Refusal) {
@@ -75,9 +76,10 @@ extension Partition {
             if let mark = log.highWatermark ?? log.restoredHighWatermark,
                 end < min(mark, try log.logEndOffset)
             {
+                let path = try log.setAsideTail(from: end)
                 context.warn(
                     "the leader of \(id) lacks committed records: offsets from \(end) on are lost here, too"
-                )
+                        + (path.map { ". They are kept in \($0): apus log dump reads it" } ?? ""))
             }
             try log.truncate(to: end)
         }
