@@ -78,7 +78,7 @@ import Testing
         #expect(try state(cluster) == [[1], [], []])
     }
 
-    @Test("where all have restarted uncleanly, only who led last leads again")
+    @Test("where all have restarted uncleanly, nobody leads before their logs are compared")
     func allUnclean() throws {
         var cluster = try cluster()
         for id in 0..<3 as Range<Int32> {
@@ -87,12 +87,12 @@ import Testing
         }
         #expect(try state(cluster) == [[], [], [2]])
         for id in 0..<3 as Range<Int32> {
-            #expect(try cluster.partition("t").leader == .none)
+            #expect(cluster.machine.pendingElections.ready.isEmpty)
             let epoch = try #require(cluster.image.broker(BrokerID(id))).epoch
             cluster.commit(try cluster.machine.unfenceBroker(BrokerID(id), epoch: epoch))
+            #expect(try cluster.partition("t").leader == .none)
         }
-        #expect(try cluster.partition("t").leader == BrokerID(2))
-        #expect(try state(cluster) == [[2], [], []])
+        #expect(cluster.machine.pendingElections.ready.map(\.id.description) == ["t-0"])
     }
 
     @Test("who comes back with all its records stays in sync while nobody else was heard of")

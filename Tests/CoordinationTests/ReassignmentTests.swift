@@ -50,9 +50,20 @@ import Testing
         #expect(try cluster.partition("t").leaderEpoch == LeaderEpoch(1))
     }
 
-    @Test("nobody goes before all that stay are in sync, the old ones too")
+    @Test("a replica that stays need not be in sync for a move to end")
     func lagging() throws {
         var cluster = try cluster([0, 1])
+        try cluster.fence(broker: 1)
+        cluster.reassign("t", [(0, [1, 2])])
+        #expect(cluster.join(2, "t") == ErrorCode.newLeaderElected.rawValue)
+        #expect(try cluster.partition("t").layout == [[1, 2], [], [], [2]])
+        #expect(try cluster.partition("t").leader == BrokerID(2))
+    }
+
+    @Test("a move waits for a replica that stays if acks=all would stop without it")
+    func laggingBelowMinimum() throws {
+        var cluster = try cluster([0, 1])
+        cluster.alter(2, "t", [("min.insync.replicas", 0, "2")])
         try cluster.fence(broker: 1)
         cluster.reassign("t", [(0, [1, 2])])
         #expect(cluster.join(2, "t") == 0)
@@ -61,6 +72,14 @@ import Testing
         #expect(cluster.join(1, "t") == ErrorCode.newLeaderElected.rawValue)
         #expect(try cluster.partition("t").layout == [[1, 2], [], [], [2, 1]])
         #expect(try cluster.partition("t").leader == BrokerID(1))
+    }
+
+    @Test("a move to fewer replicas waits for all that stay")
+    func laggingWhileShrinking() throws {
+        var cluster = try cluster([0, 1, 2])
+        try cluster.fence(broker: 1)
+        cluster.reassign("t", [(0, [0, 1])])
+        #expect(try cluster.partition("t").layout == [[0, 1, 2], [], [2], [0, 2]])
     }
 
     @Test("what is under way can be taken back, after a change of mind, too")

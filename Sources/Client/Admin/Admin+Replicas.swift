@@ -106,14 +106,19 @@ extension Admin {
     /// Has partitions led by their first replicas again; or by any that lives, where they have no leader, at the
     /// price of records.
     ///
+    /// - Parameter leaders: the replicas that an unclean election is to choose. See `followsNamedLeaders`.
     /// - Returns: why it was not done, for the partitions where it was not.
     package func electLeaders(
-        of partitions: [TopicPartition], isUnclean: Bool
+        of partitions: [TopicPartition], isUnclean: Bool, leaders: [TopicPartition: BrokerID] = [:]
     ) async throws -> [TopicPartition: ClientError] {
         try await inParts(partitions) { partitions in
             try await change { timeout in
                 var request = ElectLeadersRequest()
                 (request.electionType, request.timeoutMs) = (isUnclean ? 1 : 0, timeout)
+                let named = Set(partitions)
+                if !leaders.isEmpty {
+                    request.namedLeaders = leaders.filter { named.contains($0.key) }
+                }
                 request.topicPartitions = partitions.byTopic(\.topic).map { name, partitions in
                     var topic = ElectLeadersRequest.TopicPartitions()
                     topic.topic = name

@@ -10,6 +10,8 @@ package struct LogDirectoryUse: Sendable {
     package let freeBytes: Int64?
     /// The bytes of each replica in it.
     package let sizes: [TopicPartition: Int64]
+    /// Directories in it with committed records that a replica had to truncate.
+    package var truncatedTails: [String] = []
 }
 
 extension Admin {
@@ -72,6 +74,7 @@ extension LogDirectoryUse {
         }
         self.init(
             broker: broker, path: result.logDir, isOffline: result.errorCode != 0,
-            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes)
+            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes,
+            truncatedTails: result.truncatedTails)
     }
 }

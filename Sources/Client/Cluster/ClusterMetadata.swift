@@ -43,6 +43,7 @@ package struct ClusterMetadata: Sendable {
         package let leader: BrokerID?
         package let replicas: [BrokerID]
         package let inSync: [BrokerID]
+        package var leaderEpoch = LeaderEpoch.none
     }
 }
 
@@ -72,7 +73,8 @@ extension ClusterMetadata.Topic {
                 index: PartitionIndex(partition.partitionIndex),
                 leader: partition.leaderId < 0 ? nil : BrokerID(partition.leaderId),
                 replicas: partition.replicaNodes.map { BrokerID($0) },
-                inSync: partition.isrNodes.map { BrokerID($0) })
+                inSync: partition.isrNodes.map { BrokerID($0) },
+                leaderEpoch: LeaderEpoch(partition.leaderEpoch))
         }.sorted { $0.index < $1.index }
     }
 }

@@ -1,12 +1,16 @@
 internal import ApusPrimitives
 package import ApusWireProtocol
 
+extension ElectLeadersRequest {
+    package var isUnclean: Bool { electionType == ControllerMachine.ElectionType.unclean.rawValue }
+}
+
 extension ControllerMachine {
     /// Which leader is wanted (`election_type` of ElectLeaders).
-    private enum ElectionType: Int8 {
+    fileprivate enum ElectionType: Int8 {
         /// The first replica, if it is in sync.
         case preferred = 0
-        /// Any replica that lives, for a partition without a leader, at the price of records.
+        /// The replica that `namedLeaders` names, for a partition without a leader. Records may be lost.
         case unclean = 1
     }
 
@@ -22,6 +26,8 @@ extension ControllerMachine {
             response.errorCode = ErrorCode.invalidRequest.rawValue
             return Decision(response)
         }
+        let leaders = request.namedLeaders
+        response.followsNamedLeaders = leaders != nil
         var records: [MetadataRecord] = []
         var elected: Set<TopicPartition> = []
         func elect(_ topic: TopicImage?, _ index: Int32) -> ElectLeadersResponse.PartitionResult {
@@ -35,7 +41,7 @@ extension ControllerMachine {
                 guard elected.insert(id).inserted else {
                     throw Refusal(.invalidRequest, "The partition is named twice.")
                 }
-                var change = try election(type, of: partition)
+                var change = try election(type, of: partition, named: leaders?[id])
                 if let record = change.record(of: topic.id, in: image) { records.append(record) }
             } catch {
                 (result.errorCode, result.errorMessage) = (error.code.rawValue, error.message)
@@ -63,7 +69,7 @@ extension ControllerMachine {
     }
 
     private func election(
-        _ type: ElectionType, of partition: PartitionImage
+        _ type: ElectionType, of partition: PartitionImage, named: BrokerID?
     ) throws(Refusal) -> PartitionChange {
         var change = PartitionChange(partition)
         switch type {
@@ -80,10 +86,18 @@ extension ControllerMachine {
             if partition.leader != .none {
                 throw Refusal(.electionNotNeeded, "The partition has a leader.")
             }
-            guard partition.replicas.contains(where: { image.isAble($0, for: partition) }) else {
+            let live = partition.replicas.filter { image.isAble($0, for: partition) }
+            guard let first = live.first else {
                 throw Refusal(.eligibleLeadersNotAvailable, "None of the replicas is there.")
             }
-            change.election = .unclean
+            if let named, !live.contains(named) {
+                throw Refusal(.eligibleLeadersNotAvailable, "Broker \(named) has no live replica.")
+            }
+            if named == nil, live.count > 1 {
+                throw Refusal(
+                    .eligibleLeadersNotAvailable, "The replicas' logs have not been compared yet.")
+            }
+            change.election = .unclean(named ?? first)
         }
         return change
     }

@@ -5,7 +5,7 @@ package import ApusWireProtocol
 ///
 /// States of a partition: *at rest*; *being reassigned*, while it has replicas that are being added or removed.
 /// It begins with the new replicas beside the old ones. It ends with a change of the partition (`PartitionChange`)
-/// after which all replicas that are to stay are in sync: then the others go. Leader and in-sync set stay as long as they can.
+/// after which the new replicas are in sync, and enough of those that stay: then the others go. Leader and in-sync set stay as long as they can.
 extension ControllerMachine {
     /// Gives partitions other replicas, or takes back what is under way, each for itself.
     ///
@@ -112,7 +112,10 @@ extension ControllerMachine {
                     "None of the replicas that the partition had before is in sync: going back to them would "
                         + "lose records.")
             }
-            (next.isr, next.leaderRecoveryState) = ([first], .recovering)
+            // With an empty in-sync set the logs are compared first. Only eligible leader replicas allow one.
+            if original.count == 1 || !image.hasEligibleLeaders {
+                (next.isr, next.leaderRecoveryState) = ([first], .recovering)
+            }
         }
         return next
     }

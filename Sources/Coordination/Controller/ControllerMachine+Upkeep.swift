@@ -10,13 +10,14 @@ package struct LeaderlessPartition: Hashable, Sendable {
 
 /// What the active controller does without being asked.
 extension ControllerMachine {
-    /// Whether something may be to be done once the record is in the log: a partition has lost its leader, a broker
-    /// has come, an internal topic was made or has got new replicas, or a setting says otherwise who may lead.
+    /// Whether something may be to be done once the record is in the log: a partition has no leader, a broker
+    /// has come or is unregistered, an internal topic was made or has got new replicas, or a setting says otherwise who may lead.
     package func callsForUpkeep(_ record: MetadataRecord) -> Bool {
         switch record {
         case .partitionChange(let change):
             // A growth that is cancelled takes replicas away again, and is not begun anew for that.
-            change.leader == BrokerID.none.rawValue
+            image.topic(change.topicId)?.leader(of: PartitionIndex(change.partitionId))
+                == BrokerID.none
                 || change.addingReplicas == [] && change.replicas == nil
                     && image.topic(change.topicId).map { TopicName.isInternal($0.name) }
                         == true
@@ -25,7 +26,7 @@ extension ControllerMachine {
         case .topic(let topic): TopicName.isInternal(topic.name)
         case .config(let setting):
             [MetadataImage.minimumSetting, "unclean.leader.election.enable"].contains(setting.name)
-        case .featureLevel: true
+        case .featureLevel, .unregisterBroker: true
         default: false
         }
     }
@@ -51,25 +52,13 @@ extension ControllerMachine {
         }
     }
 
-    /// Elects leaders for those of the partitions that still have none, if their topics still accept that.
-    /// Returns which.
+    /// Elects the best live replica for those of the partitions that still have no leader, if their topics
+    /// still accept that. Returns which.
     package func electUncleanly(
-        _ candidates: [LeaderlessPartition]
+        _ candidates: [LeaderlessPartition], after compared: [LogComparison] = []
     ) -> Decision<[TopicPartition]> {
         let left = Set(partitionsForUncleanElection)
-        var elected: [TopicPartition] = []
-        var records: [MetadataRecord] = []
-        for one in candidates where left.contains(one) {
-            guard let topic = image.topic(one.topic), let partition = topic[one.index] else {
-                continue
-            }
-            var change = PartitionChange(partition)
-            change.election = .unclean
-            guard let record = change.record(of: topic.id, in: image) else { continue }
-            records.append(record)
-            elected.append(TopicPartition(topic: topic.name, partition: one.index))
-        }
-        return Decision(elected, records: records, isAtomic: false)
+        return elect(comparisons(of: candidates.filter(left.contains)).updated(from: compared))
     }
 
     // MARK: Internal topics

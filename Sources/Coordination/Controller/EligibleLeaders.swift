@@ -16,7 +16,11 @@ extension MetadataImage {
 
     /// How many replicas must be in sync for acks=all; nil where the cluster has no eligible leader replicas.
     func minimumInSync(of topic: TopicID) -> Int? {
-        guard hasEligibleLeaders else { return nil }
+        hasEligibleLeaders ? configuredMinimumInSync(of: topic) : nil
+    }
+
+    /// The topic's `min.insync.replicas`, or else the cluster's.
+    func configuredMinimumInSync(of topic: TopicID) -> Int {
         let own = topics[topic].map { configuration(of: ConfigResource(.topic, $0.name)) }
         let text =
             own?[Self.minimumSetting] ?? configuration(of: .clusterDefault)[Self.minimumSetting]

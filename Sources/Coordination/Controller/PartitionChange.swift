@@ -4,23 +4,23 @@ internal import ApusWireProtocol
 /// A change of one partition: what somebody wants of it, and what follows from that.
 ///
 /// Whoever makes one changes `after`. `record` then
-/// 1. ends a reassignment once all replicas that are to stay are in sync: the others go;
+/// 1. ends a reassignment once the new replicas are in sync and enough of the old ones are: the others go;
 /// 2. keeps the eligible leader replicas (KIP-966): who has left an in-sync set that is smaller than acks=all asks for still
 ///    has all that is committed, unless it restarted uncleanly. Without that feature the last member of the in-sync set stays;
 /// 3. chooses the leader, the first that there is: the first replica, where that is preferred; the present leader; the first
-///    replica in sync; if none is left, the first one eligible; if there is none either, who led last; where records may be lost,
-///    the first replica that lives; nobody.
+///    replica in sync; if none is left, the first one eligible; the replica that an unclean election names; the last
+///    leader, if there is no other replica to compare it with; nobody.
 ///
 /// The record names a leader, and so begins a leader epoch, exactly when the leader changes or is lost
 /// and when a replica leaves the assignment.
 struct PartitionChange {
-    enum Election {
+    enum Election: Equatable {
         /// Only where the present leader cannot go on.
         case ifNeeded
         /// The first replica leads, if it can.
         case preferred
-        /// A replica out of sync leads if no other can, at the price of records.
-        case unclean
+        /// This replica leads if no in-sync or eligible one can. See `LogComparison`.
+        case unclean(BrokerID)
     }
 
     private let before: PartitionImage
@@ -36,8 +36,8 @@ struct PartitionChange {
     mutating func record(
         of topic: TopicID, in image: MetadataImage, _ passing: PassingBroker? = nil
     ) -> MetadataRecord? {
-        endReassignment()
-        let minimum = image.minimumInSync(of: topic).map { min($0, after.replicas.count) }
+        if after.isBeingReassigned { endReassignment(image.configuredMinimumInSync(of: topic)) }
+        let minimum = image.minimumInSync(of: topic).map { min($0, after.originalReplicaCount) }
         keepEligible(minimum, passing)
         chooseLeader(in: image, passing)
         noteLeadership(minimum)
@@ -69,10 +69,16 @@ struct PartitionChange {
         list(after) == list(before) ? nil : list(after).map(\.rawValue)
     }
 
-    private mutating func endReassignment() {
-        guard after.isBeingReassigned else { return }
+    /// A replica that stays may be out of sync (KAFKA-19975), unless the replication factor shrinks or
+    /// the in-sync set would be too small for acks=all.
+    private mutating func endReassignment(_ minimum: Int) {
         let staying = after.replicas.filter { !after.removingReplicas.contains($0) }
-        guard !staying.isEmpty, staying.allSatisfy(after.isr.contains) else { return }
+        let lagging = staying.filter { !after.isr.contains($0) }
+        let inSyncCount = staying.count - lagging.count
+        let canSpareLagging =
+            !lagging.contains(where: after.addingReplicas.contains)
+            && staying.count >= after.originalReplicaCount && inSyncCount >= minimum
+        guard inSyncCount > 0, lagging.isEmpty || canSpareLagging else { return }
         after.isr.removeAll { !staying.contains($0) }
         after.assign(staying)
         (after.addingReplicas, after.removingReplicas) = ([], [])
@@ -115,9 +121,9 @@ struct PartitionChange {
         } else if after.isr.isEmpty, let next = able.first(where: isEligible) {
             (after.leader, after.isr) = (next, [next])
             after.eligibleLeaderReplicas.removeAll { $0 == next }
-        } else if let next = able.first(where: isLastKnown)
-            ?? (election == .unclean ? able.first : nil)
-        {
+        } else if let next = able.first(where: {
+            election == .unclean($0) || isLastKnownAndAlone($0, in: image)
+        }) {
             (after.leader, after.isr, after.eligibleLeaderReplicas) = (next, [next], [])
             // A replica that has always been alone has nothing to be compared with.
             if after.replicas.count > 1 { after.leaderRecoveryState = .recovering }
@@ -130,10 +136,12 @@ struct PartitionChange {
         after.eligibleLeaderReplicas.contains(broker)
     }
 
-    /// Whether the broker led last, and nobody is left who is known to have all records.
-    private func isLastKnown(_ broker: BrokerID) -> Bool {
+    /// Whether the broker led last, no replica is known to have all records, and no other replica's
+    /// broker is registered.
+    private func isLastKnownAndAlone(_ broker: BrokerID, in image: MetadataImage) -> Bool {
         after.isr.isEmpty && after.eligibleLeaderReplicas.isEmpty
             && before.lastKnownEligibleLeaderReplicas == [broker]
+            && after.replicas.allSatisfy { $0 == broker || image.broker($0) == nil }
     }
 }
 
@@ -166,6 +174,10 @@ extension PassingBroker? {
 extension PartitionImage {
     /// Replicas are being added or removed.
     package var isBeingReassigned: Bool { !addingReplicas.isEmpty || !removingReplicas.isEmpty }
+
+    /// The number of replicas without those that a reassignment is adding. acks=all never needs more
+    /// than these in sync.
+    package var originalReplicaCount: Int { max(replicas.count - addingReplicas.count, 1) }
 
     /// Replaces the assignment. Replicas that stay keep their log directories.
     mutating func assign(

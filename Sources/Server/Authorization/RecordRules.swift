@@ -95,6 +95,10 @@ extension FetchResponse.PartitionData {
 
 extension ListOffsetsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<ListOffsetsResponse> {
+        // The controller compares the replicas' logs.
+        if replicaId == Self.debuggingReplicaID, access.allows(.clusterAction, .cluster) {
+            return .allowed
+        }
         let refused = access.takeRefused(from: &topics, .describe) { .topic($0.name) }
         if refused.isEmpty { return .allowed }
         let answers = refused.map { topic in

@@ -17,6 +17,7 @@ struct ControllerIntervals: Sendable {
 /// - Partitions go back to their first replicas, every so often (`auto.leader.rebalance.enable`).
 /// - Partitions that have lost all replicas in sync get another leader, where their topics accept the loss of records
 ///   (`unclean.leader.election.enable`). That waits for as long as a broker's session: one that is back by then saves them.
+/// - Partitions without an in-sync or eligible replica get the one with the best log (`ComparedElections`).
 /// - Internal topics get more replicas when there are more brokers.
 /// - Records without content are written, where the operator wants them (`metadata.max.idle.interval.ms`).
 /// - The metadata gets the `min.insync.replicas` that eligible leader replicas need.
@@ -30,6 +31,8 @@ final class ClusterUpkeep: @unchecked Sendable {
     private static let rebalanceLimit = 1000
 
     weak var controller: ControllerDriver?
+    /// Set before the controller starts; nil on a node that can have no peers.
+    var elections: ComparedElections?
     private let loop: any EventLoop
     private let log: any LogSink
     private let intervals: ControllerIntervals
@@ -66,7 +69,19 @@ final class ClusterUpkeep: @unchecked Sendable {
                 { machine, _ in machine.recordMinimumInSync() }, answer: { _ in })
             self?.growInternalTopics()
             self?.awaitUncleanElection()
+            self?.elections?.check()
         }
+    }
+
+    /// Names the leaders of an unclean election, and passes any other request on as it is. Calls `done`
+    /// once, on any thread.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func prepare<Request: ControllerRequest>(
+        _ request: Request, _ done: @escaping @Sendable (Result<Request, Refusal>) -> Void
+    ) {
+        guard let election = request as? ElectLeadersRequest, election.isUnclean, let elections
+        else { return done(.success(request)) }
+        elections.nameLeaders(in: election) { done($0.map { $0 as? Request ?? request }) }
     }
 
     /// A broker alone leads all it has.
@@ -114,22 +129,9 @@ final class ClusterUpkeep: @unchecked Sendable {
                 loop.execute { [self] in
                     _ = loop.schedule(at: loop.now.adding(milliseconds: intervals.session)) {
                         [weak self] in
-                        self?.electUncleanly(found)
+                        self?.elections?.electUncleanly(found)
                     }
                 }
-            })
-    }
-
-    private func electUncleanly(_ candidates: [LeaderlessPartition]) {
-        controller?.submit(
-            { machine, _ in machine.electUncleanly(candidates) },
-            answer: { [log] result in
-                guard let elected = try? result.get(), !elected.isEmpty else { return }
-                log(
-                    .warn,
-                    "\(elected.count) partitions are led by replicas that were out of sync, as "
-                        + "unclean.leader.election.enable says: records may be lost: "
-                        + elected.firstFew)
             })
     }
 }

@@ -85,6 +85,11 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
         sessions = BrokerSessions(timeout: intervals.session)
         upkeep = ClusterUpkeep(loop: quorum.loop, log: world.log, intervals)
         upkeep.controller = self
+        if !settings.isAlone {
+            upkeep.elections = ComparedElections(
+                controller: self, survey: LogEndSurvey(network: quorum.peers.network),
+                log: world.log)
+        }
     }
 
     /// Looks after the brokers' processes, too. Before anything else is called.
@@ -111,6 +116,19 @@ final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Senda
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: ControllerRequest>(
+        _ request: Request, from origin: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        upkeep.prepare(request) { [self] result in
+            switch result {
+            case .success(let prepared): decide(prepared, from: origin, answer)
+            case .failure(let refusal): answer(.failure(refusal))
+            }
+        }
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    private func decide<Request: ControllerRequest>(
         _ request: Request, from origin: RequestOrigin,
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
     ) {

@@ -14,6 +14,8 @@ internal import LogCore
 ///   next request waits for that.
 /// - Brokers with a replica are told the end of the log. Clients hear OFFSET_NOT_AVAILABLE while a new leader does not
 ///   know what was committed (KIP-207).
+/// - With a `replica_id` of -2 every replica responds, as in Kafka. One that does not lead reports its log end
+///   with the epoch of its last record, which elections compare (`LogEndQuery`).
 /// - A partition that is named again is passed over; Kafka answers INVALID_REQUEST for it.
 /// - Version 0 (KIP-896 dropped it in Kafka 4, old clients still send it) gives a list of one
 ///   offset.
@@ -27,7 +29,9 @@ struct ListOffsetsHandler: RequestHandler {
         let readsBatches = request.topics.contains { topic in
             topic.partitions.contains { $0.timestamp >= 0 || $0.timestamp == -3 }
         }
-        if !readsBatches, let response = find(request) { return call.answer(response) }
+        // A replica that nobody has used since the start opens its log first.
+        let opensLogs = request.replicaId == ListOffsetsRequest.debuggingReplicaID
+        if !readsBatches, !opensLogs, let response = find(request) { return call.answer(response) }
         call.connection.loop.enter { [self] in
             let isTaken = call.connection.carryOut(
                 call.slot, with: request, in: background, .requests
@@ -44,6 +48,7 @@ struct ListOffsetsHandler: RequestHandler {
     ) -> ListOffsetsResponse? {
         let cluster = view.now
         var response = ListOffsetsResponse()
+        let isForAnyReplica = request.replicaId == ListOffsetsRequest.debuggingReplicaID
         var named = NamedOnce<TopicPartition>()
         for topic in request.topics {
             var answer = ListOffsetsResponse.ListOffsetsTopicResponse()
@@ -53,10 +58,14 @@ struct ListOffsetsHandler: RequestHandler {
                 var part = ListOffsetsResponse.ListOffsetsPartitionResponse()
                 part.partitionIndex = asked.partitionIndex
                 do throws(Refusal) {
-                    let partition = try cluster.partition(topic.name, asked.partitionIndex)
+                    let partition =
+                        try isForAnyReplica
+                        ? cluster.replica(topic.name, asked.partitionIndex)
+                        : cluster.partition(topic.name, asked.partitionIndex)
                     try partition.check(currentLeaderEpoch: asked.currentLeaderEpoch)
                     let isolation = Isolation(level: request.isolationLevel)
-                    let isReplica = partition.hasReplica(on: BrokerID(request.replicaId))
+                    let isReplica =
+                        isForAnyReplica || partition.hasReplica(on: BrokerID(request.replicaId))
                     if !isReplica, asked.timestamp >= -1 { try partition.requireKnownEnd() }
                     let found =
                         isReplica && asked.timestamp == -1
@@ -102,8 +111,10 @@ extension Partition {
     /// What another broker is told to be the end.
     fileprivate var logEnd: FoundOffset? {
         get throws(Refusal) {
+            if !isLeading, isBeingCut { throw notLeading }
             do throws(LogError) {
-                return FoundOffset(try leaderLog.logEndOffset, leaderEpoch)
+                let end = try leaderLog.logEndOffset
+                return FoundOffset(end, isLeading ? leaderEpoch : try log.lastRecordEpoch)
             } catch {
                 throw Refusal(error)
             }

@@ -41,6 +41,7 @@ struct DescribeLogDirsHandler: RequestHandler {
                 response.results.append(result)
                 continue
             }
+            result.truncatedTails = directory.truncatedTails
             let copies = moves.unfinished.filter { $0.directory === directory }.map(\.copy)
             for log in directory.logs + copies
             where log.topicPartition != MetadataLog.partition

@@ -2,7 +2,8 @@ internal import ApusCoordination
 internal import ApusWireProtocol
 
 /// ElectLeaders, versions 0 to 2 (KIP-183, KIP-460): partitions go back to their first replica; or one that
-/// has no leader is given to a replica out of sync, at the price of records.
+/// has no leader is given to a replica out of sync, at the price of records. That is the live replica with the
+/// best log, unless the request names another (`namedLeaders`).
 struct ElectLeadersHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 

@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
@@ -12,6 +13,13 @@ struct PeerNetwork: Sendable {
     let random: any RandomSource
     /// Hears of refused logins.
     let log: RateLimitedLog
+    /// Only on the controllers' network: the ways from a controller to a broker, the best first.
+    var routesToBroker: @Sendable (BrokerImage) -> [Route] = { _ in [] }
+
+    struct Route: Sendable {
+        let endpoint: Endpoint
+        let network: PeerNetwork
+    }
 
     var loops: [any EventLoop] { sockets.loops }
 }

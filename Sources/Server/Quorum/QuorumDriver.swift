@@ -53,7 +53,7 @@ final class QuorumDriver: @unchecked Sendable {
 
     let loop: any EventLoop
     let log: MetadataLog
-    private let peers: QuorumPeers
+    let peers: QuorumPeers
     private let reportFailure: @Sendable (String) -> Void
     private(set) var machine: QuorumMachine
     private var meter = QuorumMeter()

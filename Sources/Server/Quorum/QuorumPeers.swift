@@ -13,7 +13,7 @@ final class QuorumPeers: @unchecked Sendable {
     /// Nodes that are connected to at once. Only who is asked again and again stays.
     private static let linkLimit = 64
 
-    private let network: PeerNetwork
+    let network: PeerNetwork
     private let clusterID: String
     /// The listener of other controllers that this node connects to.
     private let listener: String

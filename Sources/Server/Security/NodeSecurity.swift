@@ -68,7 +68,31 @@ final class NodeSecurity: Sendable {
 
     /// The way to the controllers.
     func controllers(over network: any Network) -> PeerNetwork {
-        peers(at: configuration.quorum.listenerName, network)
+        var controllers = peers(at: configuration.quorum.listenerName, network)
+        controllers.routesToBroker = { [self] in routes(to: $0, over: network) }
+        return controllers
+    }
+
+    /// A node that is a broker too uses the inter-broker listener. A controller has no settings for that.
+    /// It uses listeners with its own listener's security protocol and credentials, or plain-text ones.
+    private func routes(to broker: BrokerImage, over network: any Network) -> [PeerNetwork.Route] {
+        let (name, own) = (configuration.interBrokerListenerName, configuration.quorum.listenerName)
+        let all = broker.endpoints
+        return (all.filter { $0.name == name } + all.filter { $0.name != name }).compactMap {
+            listener -> PeerNetwork.Route? in
+            let endpoint = Endpoint(host: listener.host, port: listener.port)
+            if configuration.roles.contains(.broker) {
+                guard listener.name == name else { return nil }
+                return .init(endpoint: endpoint, network: brokers(over: network))
+            }
+            let spoken = SecurityProtocol(rawValue: listener.securityProtocol)
+            if spoken == configuration.addresses.securityProtocol(of: own) {
+                return .init(endpoint: endpoint, network: peers(at: own, network))
+            }
+            let plain = PeerNetwork(
+                sockets: network, tls: nil, credentials: nil, random: world.random, log: peerLog)
+            return spoken == .plaintext ? .init(endpoint: endpoint, network: plain) : nil
+        }
     }
 
     private func peers(at listener: String, _ network: any Network) -> PeerNetwork {

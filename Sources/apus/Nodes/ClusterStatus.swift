@@ -111,6 +111,12 @@ private struct ClusterHealth {
                 "\(directory.path) of broker \(directory.broker) is offline; that broker's log says why"
             )
         }
+        problems += directories.flatMap { directory in
+            directory.truncatedTails.map {
+                "broker \(directory.broker) truncated committed records and keeps them in "
+                    + "\(directory.path)/\($0); read them with apus log dump, then remove it"
+            }
+        }
         problems += try await session.admin.clocks().problems
         notePartitions("without a leader") { $0.leader == nil }
         notePartitions("under-replicated") {

@@ -1,0 +1,77 @@
+package import ApusPrimitives
+
+// Fields that Apus adds to Kafka's messages. Kafka's nodes and clients skip tags that they do not know.
+
+extension [TaggedField] {
+    /// "AP", far above the tags that Kafka assigns.
+    private static var apusTag: UInt32 { 0x4150 }
+
+    fileprivate var apusField: Bytes? {
+        get { first { $0.tag == Self.apusTag }?.content }
+        set {
+            removeAll { $0.tag == Self.apusTag }
+            if let newValue { append(TaggedField(tag: Self.apusTag, content: newValue)) }
+            sort { $0.tag < $1.tag }
+        }
+    }
+}
+
+extension ElectLeadersRequest {
+    /// The replicas that an unclean election is to choose; nil if the field is absent or malformed.
+    package var namedLeaders: [TopicPartition: BrokerID]? {
+        get {
+            guard let field = unknownTaggedFields.apusField else { return nil }
+            var reader = ByteReader(field)
+            var leaders: [TopicPartition: BrokerID] = [:]
+            do throws(DecodeError) {
+                for _ in 0..<(try reader.readCount(compact: true)) {
+                    let topic = try reader.readString(compact: true)
+                    let index = PartitionIndex(try reader.readInt32())
+                    leaders[TopicPartition(topic: topic, partition: index)] =
+                        BrokerID(try reader.readInt32())
+                }
+            } catch {
+                return nil
+            }
+            return leaders
+        }
+        set {
+            unknownTaggedFields.apusField = newValue.map { leaders in
+                var writer = ByteWriter()
+                writer.write(elementCount: leaders.count, compact: true)
+                for (id, leader) in leaders.sorted(by: { $0.key < $1.key }) {
+                    writer.write(string: id.topic, compact: true)
+                    writer.write(id.partition.rawValue)
+                    writer.write(leader.rawValue)
+                }
+                return writer.finish()
+            }
+        }
+    }
+}
+
+extension ElectLeadersResponse {
+    /// Whether the controller has read the request's `namedLeaders`. Kafka's never does.
+    package var followsNamedLeaders: Bool {
+        get { unknownTaggedFields.apusField != nil }
+        set { unknownTaggedFields.apusField = newValue ? .empty : nil }
+    }
+}
+
+extension DescribeLogDirsResponse.DescribeLogDirsResult {
+    /// The directories in this log directory that hold committed records which a replica truncated.
+    package var truncatedTails: [String] {
+        get {
+            guard let field = unknownTaggedFields.apusField else { return [] }
+            var reader = ByteReader(field)
+            return (try? reader.readStrings(compact: true)) ?? []
+        }
+        set {
+            var writer = ByteWriter()
+            writer.write(elementCount: newValue.count, compact: true)
+            for name in newValue { writer.write(string: name, compact: true) }
+            let field = writer.finish()
+            unknownTaggedFields.apusField = newValue.isEmpty ? nil : field
+        }
+    }
+}
