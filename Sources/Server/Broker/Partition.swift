@@ -140,11 +140,20 @@ final class Partition: Sendable {
         /// The leader was out of sync when it was elected.
         let isUnclean: Bool
         var assignment: LeaderRole.Assignment
+        /// acks=all never needs more replicas in sync than this. Replicas that a reassignment is adding
+        /// do not count, so adding them never stops writes.
+        ///
+        /// They do count while some replica is eligible. Kafka's controller counts them, and relies on
+        /// nothing being committed without its eligible replicas.
+        fileprivate(set) var inSyncLimit: Int
 
         init(_ image: PartitionImage) {
             leader = image.leader
             epoch = image.leaderEpoch
             isUnclean = image.leaderRecoveryState == .recovering
+            inSyncLimit =
+                image.eligibleLeaderReplicas.isEmpty
+                ? image.originalReplicaCount : image.replicas.count
             assignment = LeaderRole.Assignment(
                 replicas: image.replicas, inSync: image.isr, partitionEpoch: image.partitionEpoch)
         }
@@ -171,9 +180,9 @@ final class Partition: Sendable {
         var isLeading: Bool { leadership.leader == node }
 
         /// How many replicas must be in sync for acks=all: as many as `min.insync.replicas` says, but
-        /// no more than there are.
+        /// no more than `inSyncLimit`.
         var requiredInSync: Int {
-            min(configuration.minInSyncReplicas, leadership.assignment.replicas.count)
+            min(configuration.minInSyncReplicas, leadership.inSyncLimit)
         }
     }
 
@@ -258,12 +267,16 @@ final class Partition: Sendable {
         log.configuration = LogConfiguration(configuration, broker: broker)
         let news = state.withLock { state in
             state.configuration = configuration
-            let minimum = state.requiredInSync
-            let moved = state.role?.timePassed(
-                minimum: minimum, at: context.clock.monotonic(), mayJoin: context.mayJoin)
-            return settle(&state, moved: moved == true)
+            return applyMinimum(&state)
         }
         news.tell()
+    }
+
+    private func applyMinimum(_ state: inout State) -> News {
+        let minimum = state.requiredInSync
+        let moved = state.role?.timePassed(
+            minimum: minimum, at: context.clock.monotonic(), mayJoin: context.mayJoin)
+        return settle(&state, moved: moved == true)
     }
 
     /// Takes over what the metadata says. A new leader epoch ends everything that waits in the last one.
@@ -285,9 +298,14 @@ final class Partition: Sendable {
                 return endWaits(&state, Refusal(.notLeaderOrFollower, text))
             }
             guard new.epoch == old.epoch,
-                new.assignment.partitionEpoch > old.assignment.partitionEpoch
+                new.assignment.partitionEpoch >= old.assignment.partitionEpoch
             else { return News() }
-            return use(new.assignment, &state)
+            state.leadership.inSyncLimit = new.inSyncLimit
+            if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
+                return use(new.assignment, &state)
+            }
+            // The response to AlterPartition came first, and does not say that a reassignment has ended.
+            return new.inSyncLimit == old.inSyncLimit ? News() : applyMinimum(&state)
         }
         news.tell()
     }
