@@ -16,6 +16,7 @@ final class HeldDisk: FileSystem {
     private let reached = DispatchSemaphore(value: 0)
     private let opened = WakeUp()
     private let isFull = Atomic<Bool>(false)
+    fileprivate let refusedWrites = Atomic<Int>(0)
     let syncs = Atomic<Int>(0)
 
     /// - Parameter partition: the name of the partition's directory.
@@ -30,6 +31,8 @@ final class HeldDisk: FileSystem {
     /// There is no room for checkpoints of the partition; there is room again.
     func fill() { isFull.store(true, ordering: .releasing) }
     func makeRoom() { isFull.store(false, ordering: .releasing) }
+    /// So many writes to the partition's `.log` files find no room.
+    func refuseWrites(_ count: Int) { refusedWrites.store(count, ordering: .relaxed) }
     /// Returns when a sync or a read waits.
     func waitUntilReached() {
         if reached.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .timedOut {
@@ -113,6 +116,9 @@ private final class HeldFile: File {
         return unsafe try inner.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
+        if disk.refusedWrites.subtract(1, ordering: .relaxed).oldValue > 0 {
+            throw FileError(operation: "write", path: path, code: ENOSPC)
+        }
         try inner.write(chunks, at: position)
     }
     func truncate(to size: Int) throws(FileError) { try inner.truncate(to: size) }

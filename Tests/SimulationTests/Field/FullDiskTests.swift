@@ -41,6 +41,26 @@ struct FullDiskTests {
         #expect(try field.end(of: "alone") == 1)
     }
 
+    @Test("it deletes what its leader has deleted, and rejoins with the room that this makes")
+    func followsLogStart() throws {
+        let field = try DiskField(overrides: ["log.retention.check.interval.ms=1000"])
+        for _ in 0..<25 { try field.requireWrites(to: ["led-by-1"], within: 1000) }
+        field.node(2).trouble(spare: 0, slowSyncs: nil)
+        try field.requireWrites(to: ["led-by-1"], within: 2000)
+        try field.requireWrites(to: ["led-by-1"], within: 1000)
+        #expect(try field.inSyncCount(of: 2) == 0)
+
+        var partition = DeleteRecordsRequest.DeleteRecordsPartition()
+        partition.offset = -1
+        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+        (topic.name, topic.partitions) = ("led-by-1", [partition])
+        var request = DeleteRecordsRequest()
+        (request.topics, request.timeoutMs) = ([topic], 1000)
+        let response = try field.call(1, request, version: 2)
+        #expect(response?.topics.first?.partitions.first?.errorCode == 0)
+        try field.until("it is in sync again", within: 80_000) { try field.inSyncCount(of: 2) == 3 }
+    }
+
     @Test("when all disks are full, every partition stays readable and recovers")
     func allFull() throws {
         let field = try DiskField()

@@ -1,0 +1,62 @@
+import ApusCoordination
+import ApusPrimitives
+import ApusWireProtocol
+import Testing
+
+@Suite("A broker that cannot use its disk")
+struct WithdrawalTests {
+    private func cluster() throws -> Scenario {
+        var scenario = try Scenario(brokers: 3)
+        scenario.create(Scenario.topic("t", assignments: [(0, [0, 1, 2])]))
+        return scenario
+    }
+
+    /// - Parameter known: the partition as the broker knows it; its newest state by default.
+    private func withdraw(
+        _ id: Int32, in scenario: inout Scenario, knowing known: PartitionImage? = nil
+    ) throws -> ErrorCode? {
+        var topic = AlterPartitionRequest.TopicData()
+        topic.topicId = try #require(scenario.image.topic(named: "t")).id
+        topic.partitions = [.init(withdrawingFrom: try known ?? scenario.partition("t"))]
+        var request = AlterPartitionRequest()
+        (request.brokerId, request.topics) = (id, [topic])
+        request.brokerEpoch = try #require(scenario.image.broker(BrokerID(id))).epoch.rawValue
+        let response = scenario.commit(scenario.machine.alterPartition(request))
+        return ErrorCode(rawValue: response.topics[0].partitions[0].errorCode)
+    }
+
+    @Test("leader and follower may leave the in-sync set, but its last member may not")
+    func lastMemberStays() throws {
+        var scenario = try cluster()
+        #expect(try withdraw(0, in: &scenario) == .noError)
+        #expect(try scenario.partition("t").leader == BrokerID(1))
+        #expect(try withdraw(2, in: &scenario) == .noError)
+        #expect(try withdraw(1, in: &scenario) == .invalidRequest)
+        #expect(try scenario.partition("t").isr == [BrokerID(1)])
+        #expect(try scenario.partition("t").leader == BrokerID(1))
+    }
+
+    @Test("a late request does not remove a replica that has rejoined")
+    func lateRequest() throws {
+        var scenario = try cluster()
+        let before = try scenario.partition("t")
+        #expect(try withdraw(2, in: &scenario) == .noError)
+        #expect(scenario.join(2, "t") == 0)
+        #expect(try withdraw(2, in: &scenario, knowing: before) == .invalidUpdateVersion)
+        #expect(try scenario.partition("t").isr.count == 3)
+    }
+
+    @Test("a broker whose only directory is offline is fenced, and stays fenced")
+    func onlyDirectory() throws {
+        var scenario = try cluster()
+        let broker = try #require(scenario.image.broker(BrokerID(0)))
+        var request = BrokerHeartbeatRequest()
+        (request.brokerId, request.brokerEpoch) = (0, broker.epoch.rawValue)
+        (request.currentMetadataOffset, request.offlineLogDirs) = (1000, broker.directories)
+        for _ in 0..<2 {
+            let response = scenario.commit(scenario.machine.brokerHeartbeat(request))
+            #expect(response.isFenced)
+            #expect(try scenario.partition("t").isr == [BrokerID(1), BrokerID(2)])
+        }
+    }
+}
