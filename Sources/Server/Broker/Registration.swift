@@ -59,8 +59,8 @@ struct Registration: Sendable {
         _ request: AssignReplicasToDirsRequest?, _ done: @escaping Done,
         then next: @escaping @Sendable () -> Void
     ) {
-        guard let request else { return next() }
-        ask(request, done) { _ in next() }
+        guard let (first, rest) = request?.split() else { return next() }
+        ask(first, done) { _ in assign(rest, done, then: next) }
     }
 
     /// - Parameter refused: since when another process seems to be this broker.
