@@ -90,7 +90,6 @@ package final class Broker: Sendable {
             to: configuration.listeners, configuration, member.security,
             longestRequest: memory?.longestRequest ?? .max)
         Self.listen(on: bound, onceRegistered: configuration.nodeID, storage.incarnation, member)
-        member.channel.attach(member.feed)
         member.start()
         let registration = Registration(
             configuration: configuration,

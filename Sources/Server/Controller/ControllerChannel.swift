@@ -19,22 +19,19 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     private let local: ControllerDriver
     private let quorum: QuorumDriver
     private let peers: QuorumPeers
-    /// The metadata of this node's broker; nil on a node that is only a controller.
-    private var feed: MetadataFeed?
+    private let feed: MetadataFeed
     /// To the controller that was asked last.
     private var link: PeerLink?
     private var leaderCheck: TimerToken?
 
     private var loop: any EventLoop { quorum.loop }
 
-    init(local: ControllerDriver, quorum: QuorumDriver, peers: QuorumPeers) {
+    init(local: ControllerDriver, quorum: QuorumDriver, peers: QuorumPeers, feed: MetadataFeed) {
         self.local = local
         self.quorum = quorum
         self.peers = peers
+        self.feed = feed
     }
-
-    /// For a broker, before its first request: its requests say what its metadata shows.
-    func attach(_ feed: MetadataFeed) { loop.execute { self.feed = feed } }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: ControllerRequest>(
@@ -45,7 +42,7 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
             let deadline = loop.now.adding(milliseconds: request.limitMilliseconds)
             var first = Attempt(
                 request: request, origin: origin, deadline: deadline, answer: answer)
-            if origin.isClient, let feed {
+            if origin.isClient {
                 first.origin.forwarding = Forwarding(id: quorum.log.world.random.next())
                 first.targets = request.targets(in: feed.newest)
             }
@@ -69,7 +66,7 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     }
 
     private func attempt<Request>(_ attempt: Attempt<Request>, pause: Int64) {
-        let request = feed.map { attempt.request.sent(knowing: $0.newest) } ?? attempt.request
+        let request = attempt.request.sent(knowing: feed.newest)
         let origin = attempt.origin
         let retry: @Sendable (Refusal) -> Void = { [self] refusal in
             loop.execute { [self] in tryAgain(attempt.repeated, after: pause, refusal) }

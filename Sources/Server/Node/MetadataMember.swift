@@ -94,7 +94,7 @@ final class MetadataMember: Sendable {
             intervals: own.controllerIntervals,
             ownBroker: configuration.roles.contains(.broker) ? configuration.nodeID : nil,
             failed: failed)
-        channel = ControllerChannel(local: controller, quorum: quorum, peers: peers)
+        channel = ControllerChannel(local: controller, quorum: quorum, peers: peers, feed: feed)
         quorum.observer = controller
         if configuration.roles.contains(.controller) { controller.watchBrokers(over: companion) }
         presence =
