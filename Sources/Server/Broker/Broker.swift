@@ -178,13 +178,7 @@ package final class Broker: Sendable {
                 interval: configuration.quorum.heartbeatMilliseconds, member: member,
                 offline: { [storage] in storage.offlineDirectoryIDs }, log: world.log) : nil
         heartbeats?.start()
-        diskWatch = heartbeats.map {
-            DiskWatch(
-                storage: storage, member: member, heartbeats: $0,
-                withdrawals: Withdrawals(
-                    node: configuration.nodeID, epoch: epoch, storage: storage, member: member,
-                    partitions: partitions))
-        }
+        diskWatch = heartbeats.map { DiskWatch(storage, member, $0, partitions, epoch: epoch) }
         diskWatch?.start()
         // Without company there is nobody who could lag.
         lagCheck =

@@ -60,12 +60,15 @@ final class DiskWatch: @unchecked Sendable {
     private var isActive: Bool { !isStopped && member.feed.newest.brokers.count > 1 }
 
     init(
-        storage: Storage, member: MetadataMember, heartbeats: Heartbeats, withdrawals: Withdrawals
+        _ storage: Storage, _ member: MetadataMember, _ heartbeats: Heartbeats,
+        _ partitions: PartitionSet, epoch: BrokerEpoch
     ) {
         self.storage = storage
         self.member = member
         self.heartbeats = heartbeats
-        self.withdrawals = withdrawals
+        withdrawals = Withdrawals(
+            node: member.quorum.log.replica.id, epoch: epoch, storage: storage, member: member,
+            partitions: partitions)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         health = storage.directories.map { _ in Health() }
     }
