@@ -49,7 +49,7 @@ struct KafkaDirectoryTests {
             configuration, world, network, NodeSecurity(configuration, world, network))
         #expect(clusterID == KafkaRecording.clusterID)
         #expect(storage.newDirectories.isEmpty && storage.unusableDirectories.isEmpty)
-        let home = try storage.metadataDirectory(configuration.metadataLogDirectory)
+        let home = try storage.metadataDirectory(configuration.metadataLogDirectory, isCopy: false)
         #expect(home === storage.directories[0])
         let logs = storage.directories.flatMap(\.logs)
         #expect(logs.count == 14)
