@@ -339,6 +339,12 @@ extension MetadataLog {
             if Int64(state.epoch.rawValue) <= Int64(last.rawValue) + Self.largestLead {
                 return state
             }
+            // An observer learns the epoch of a forced quorum before it has any record of it.
+            if !voters.contains(replica),
+                ForcedQuorum.elections(before: state.epoch) <= Self.largestLead
+            {
+                return state
+            }
             reason = "leader epoch \(state.epoch), while the log's latest is \(last)"
         } catch let error as MetadataLogError {
             throw error
