@@ -23,6 +23,7 @@ MODULES = (
     "frozen",
     "three_brokers",
     "reassignment",
+    "runbook",
     "shell",
     "manual",
     "crash",
