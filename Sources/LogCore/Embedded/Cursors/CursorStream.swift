@@ -17,7 +17,7 @@ public struct CursorStream: AsyncSequence, Sendable {
 
     let cursor: Cursor
     let topic: Topic
-    private let records: RecordStream
+    let records: RecordStream
     let positions = StreamPositions()
 
     init(_ cursor: Cursor, in topic: Topic, _ records: RecordStream) {

@@ -181,6 +181,9 @@ public struct Appended: Sendable, Hashable {
 }
 
 /// What an append promises when it returns.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive(warn)
+#endif
 public enum Durability: String, Sendable, Hashable, CaseIterable {
     /// The records are with the operating system: they outlive a crash of the process, and the last
     /// ones not a power cut. Costs no wait for the disk.
@@ -191,6 +194,9 @@ public enum Durability: String, Sendable, Hashable, CaseIterable {
 }
 
 /// Where reading begins.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive(warn)
+#endif
 public enum ReadPosition: Sendable, Hashable {
     /// The first record that is still there.
     case earliest

@@ -13,6 +13,9 @@ internal import ApusPrimitives
 ///     } catch LogStoreError.unexpectedEndOffset(_, let actual) {
 ///         print("look again, from \(end) to \(actual)")
 ///     }
+#if hasAttribute(nonexhaustive)
+@nonexhaustive(warn)
+#endif
 public enum LogStoreError: Error, Sendable, Hashable {
     // MARK: What the caller can mend
 

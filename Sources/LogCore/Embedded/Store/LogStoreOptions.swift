@@ -24,6 +24,9 @@ extension LogStore {
     }
 
     /// How serious a message is.
+    #if hasAttribute(nonexhaustive)
+    @nonexhaustive(warn)
+    #endif
     public enum MessageLevel: Sendable, Hashable, CaseIterable {
         /// Something worth knowing: segments deleted, a log cleaned.
         case info

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// Packs the records of one append into one batch. A batch has one checksum, so after a crash all of
-/// its records are there or none.
+/// its records are there or none. Only `TopicSettings.splitBatchBytes` allows several batches.
 struct BatchEncoder {
     private let settings: TopicSettings
     private let topic: String
@@ -33,27 +33,66 @@ struct BatchEncoder {
     func encode(
         _ records: [NewRecord], at indices: ArraySlice<Int>?
     ) throws(LogStoreError) -> Bytes {
-        let count = indices?.count ?? records.count
+        try encode(records, at: indices, stoppingAt: .max).batch
+    }
+
+    /// As `encode`, but records that do not fit in one batch become several if the settings allow it.
+    func encodeSplittingIfNeeded(
+        _ records: [NewRecord], at indices: ArraySlice<Int>?
+    ) throws(LogStoreError) -> Bytes {
+        guard let splitBytes = settings.splitBatchBytes else {
+            return try encode(records, at: indices)
+        }
+        // Any error other than the size of the whole comes up again below.
+        if let batch = try? encode(records, at: indices), batch.count <= settings.segmentBytes {
+            return batch
+        }
+        var remaining = indices ?? ArraySlice(records.indices)
+        var batches = ByteWriter(capacity: min(splitBytes, limit))
+        var size = 0
+        while !remaining.isEmpty {
+            let (batch, count) = try encode(
+                records, at: remaining, stoppingAt: min(splitBytes, limit))
+            size += batch.count
+            guard size <= settings.segmentBytes else {
+                throw .appendTooLarge(size: size, limit: settings.segmentBytes)
+            }
+            batches.write(raw: batch)
+            remaining = remaining.dropFirst(count)
+        }
+        return batches.finish()
+    }
+
+    /// One batch of as many records as fit in `fullSize` bytes uncompressed, and at least one.
+    private func encode(
+        _ records: [NewRecord], at indices: ArraySlice<Int>?, stoppingAt fullSize: Int
+    ) throws(LogStoreError) -> (batch: Bytes, count: Int) {
+        var count = indices?.count ?? records.count
         var builder = RecordBatchBuilder(
             compression: settings.codec, level: settings.compressionLevel,
             producer: isTransactional ? .embeddedStore : .none, isTransactional: isTransactional,
-            capacity: capacity(records, indices, count))
+            capacity: min(capacity(records, indices, count), fullSize))
         for number in 0..<count {
             // Once: each access to the array copies the record, which is three retains.
             let record = records[indices.map { $0[$0.startIndex + number] } ?? number]
             let estimate = builder.sizeInBytes + record.sizeEstimate
+            if estimate > fullSize {
+                count = max(number, 1)
+                if number > 0 { break }
+            }
             // The builder must not be given more than the format has room for.
             guard estimate <= Self.sizeLimit else { throw tooLarge(estimate, count, limit) }
             try append(record, to: &builder)
             guard builder.sizeInBytes <= limit else {
                 throw tooLarge(builder.sizeInBytes, count, limit)
             }
+            if estimate > fullSize { break }
         }
         let batch = try build(builder)
         guard batch.count <= settings.maximumBatchBytes else {
             throw tooLarge(batch.count, count, settings.maximumBatchBytes)
         }
-        return batch
+        return (batch, count)
     }
 
     /// A little more than the largest `maximumBatchBytes`, and half of what the format has room for.

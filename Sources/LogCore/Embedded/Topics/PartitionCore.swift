@@ -77,7 +77,7 @@ final class PartitionCore: Sendable {
     // MARK: Appending
 
     /// Appends the records at `indices` (nil: all) as one batch, which a crash leaves whole or not at
-    /// all. Waits while a transaction is being committed here.
+    /// all, unless `splitBatchBytes` applies. Waits while a transaction is being committed here.
     ///
     /// - Parameter expected: the offset that the first of them must get.
     func append(
@@ -88,8 +88,9 @@ final class PartitionCore: Sendable {
         if indices?.isEmpty ?? records.isEmpty {
             return try appendNothing(expected: expected, now: now)
         }
-        let batch = try batch(records, at: indices, settings, now: now)
-        let offsets = try writeBetweenTransactions(batch, expected: expected)
+        let batches = try BatchEncoder(settings, topic: topic, now: now)
+            .encodeSplittingIfNeeded(records, at: indices)
+        let offsets = try writeBetweenTransactions(batches, expected: expected)
         return Appended(partition: index, offsets: offsets, timestamp: now.rawValue)
     }
 

@@ -87,8 +87,9 @@ public struct Topic: Sendable {
     ///
     /// Within a partition they keep their order and are one batch: all of them are there or none, also
     /// after a crash, and no other record comes between. So they must fit in one batch
-    /// (`TopicSettings.maximumBatchBytes`). Partitions are written one after another, by number; when
-    /// one refuses, the error is thrown and what was written to those before it stays.
+    /// (`TopicSettings.maximumBatchBytes`), unless `splitBatchBytes` is set. Partitions are written one
+    /// after another, by number; when one refuses, the error is thrown and what was written to those
+    /// before it stays.
     ///
     /// - Parameters:
     ///   - durability: nil for the topic's own.

@@ -103,6 +103,7 @@ extension SettingText {
         .duration("segment.ms", \.segmentAge),
         .choice("compression.type", \.compression),
         .optional("compression.level", \.compressionLevel),
+        .optional("batch.size", \.splitBatchBytes),
         .number("max.message.bytes", \.maximumBatchBytes),
         .choice("message.timestamp.type", \.timestamps),
         .choice("durability", \.durability),
@@ -149,6 +150,9 @@ extension TopicSettings {
         }
         try require("segmentBytes", segmentBytes, in: 1024...Int(Int32.max))
         try require("maximumBatchBytes", maximumBatchBytes, in: 128...1 << 30)
+        if let splitBatchBytes {
+            try require("splitBatchBytes", splitBatchBytes, in: 1024...1 << 30)
+        }
         if let retentionBytes {
             try require("retentionBytes", retentionBytes, in: 0...Int.max)
         }

@@ -8,6 +8,9 @@
 /// Settings are stored with the topic and found again when the directory is opened.
 public struct TopicSettings: Sendable, Hashable {
     /// What becomes of old records.
+    #if hasAttribute(nonexhaustive)
+    @nonexhaustive(warn)
+    #endif
     public enum Cleanup: String, Sendable, Hashable, CaseIterable {
         /// Whole segments go, oldest first, when they are older than `retention`, or the partition
         /// is larger than `retentionBytes`.
@@ -19,6 +22,9 @@ public struct TopicSettings: Sendable, Hashable {
     }
 
     /// The codec of batches. Any Kafka client reads all of them.
+    #if hasAttribute(nonexhaustive)
+    @nonexhaustive(warn)
+    #endif
     public enum Compression: String, Sendable, Hashable, CaseIterable {
         case none
         case gzip
@@ -28,6 +34,9 @@ public struct TopicSettings: Sendable, Hashable {
     }
 
     /// Whose clock the records' timestamps come from.
+    #if hasAttribute(nonexhaustive)
+    @nonexhaustive(warn)
+    #endif
     public enum Timestamps: String, Sendable, Hashable, CaseIterable {
         /// The writer's: `NewRecord.timestamp`, or the time of the append where that is nil.
         case ofRecord = "CreateTime"
@@ -75,6 +84,10 @@ public struct TopicSettings: Sendable, Hashable {
     /// batch there, which a crash leaves whole or not at all, and which is checked, unpacked and read
     /// as one. From 128 bytes to 1 GiB; a compressed batch holds no more than 128 MiB unpacked.
     public var maximumBatchBytes = 16 << 20
+    /// If set, an append that does not fit in one batch is split into batches of about this size
+    /// instead of being rejected. They are written together and must fit in one segment, but a crash
+    /// may keep only the first ones. Transactions are never split. From 1 KiB to 1 GiB.
+    public var splitBatchBytes: Int?
 
     /// Whose clock the records' timestamps come from.
     public var timestamps: Timestamps = .ofRecord
