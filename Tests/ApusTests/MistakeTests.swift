@@ -34,7 +34,7 @@ internal import Testing
         ("topic create t --config retention.ms=soon", "apus config get --all shows"),
         ("topic alter orders", "--partitions, --config"),
         ("topic alter orders --partitions 1", "apus topic describe shows"),
-        ("topic delete orders", "with --execute deletes"),
+        ("topic delete orders --execute --dry-run", "leave one out"),
         ("topic delete-records orders", "add --before"),
         ("topic delete-records orders --before 99", "--before latest deletes all"),
         ("group describe biling", "did you mean \"billing\"?"),

@@ -4,32 +4,44 @@ internal import ApusPrimitives
 /// `apus topic delete`.
 struct TopicDelete: ClusterCommand {
     static let help = """
-        usage: apus topic delete TOPIC... [--execute]
+        usage: apus topic delete TOPIC... [--execute | --dry-run]
 
-        Deletes topics with all their records. Without --execute it asks on a terminal,
-        and fails elsewhere.
+        Deletes topics with all their records. On a terminal it asks first.
 
-          $ apus topic delete orders --execute
+          --execute   does not ask
+          --dry-run   only shows what would be deleted
+
+          $ apus topic delete orders
 
         """
 
-    static let options = [.topicOperand, Option("--execute")]
+    static let options = [.topicOperand, Option("--execute"), Option("--dry-run")]
 
     private let topics: [String]
     private let executes: Bool
+    private let isDryRun: Bool
 
     init(_ options: Options) throws(UsageError) {
         topics = try options.operands("TOPIC")
         executes = options.has("--execute")
+        isDryRun = options.has("--dry-run")
+        if executes, isDryRun {
+            throw UsageError(reason: "--execute and --dry-run do not go together: leave one out")
+        }
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         var code = ExitCode.success
         for topic in topics {
             do {
-                if !executes { try await confirm(topic, session) }
+                if isDryRun {
+                    let what = try await describe(topic, session)
+                    write(topic, "\(what) would be deleted", session)
+                    continue
+                }
+                if !executes, session.shell.ask != nil { try await confirm(topic, session) }
                 try await session.admin.delete(topic: topic)
-                write(topic, session)
+                write(topic, "topic \(topic) deleted", session)
             } catch {
                 code = code.combined(with: session.say(error))
             }
@@ -37,8 +49,15 @@ struct TopicDelete: ClusterCommand {
         return code
     }
 
-    /// Throws unless a person agrees, so that a script without `--execute` notices.
+    /// Throws unless the person at the terminal agrees.
     private func confirm(_ name: String, _ session: ClusterSession) async throws {
+        let what = try await describe(name, session)
+        if ["y", "yes"].contains(session.ask("Delete \(what)? [y/N] ")?.lowercased()) { return }
+        throw ClientError.invalid("\(what) was not deleted; --execute deletes without asking")
+    }
+
+    /// The topic's name and how many records it has.
+    private func describe(_ name: String, _ session: ClusterSession) async throws -> String {
         let topic = try await session.cluster.describe(topics: [name], by: session.deadline).topic(
             name)
         let starts = try await session.knownOffsets(of: [topic], at: .earliest)
@@ -46,19 +65,14 @@ struct TopicDelete: ClusterCommand {
         let count = topic.partitionIDs.total {
             Offset.count(from: starts[$0] ?? nil, to: ends[$0] ?? nil)
         }
-        let what = "topic \"\(name)\" with \(count?.counted("record") ?? "its records")"
-        if ["y", "yes"].contains(session.ask("Delete \(what)? [y/N] ")?.lowercased()) { return }
-        throw ClientError.invalid(
-            "\(what) was not deleted; the same command with --execute deletes")
+        return "topic \"\(name)\" with \(count?.counted("record") ?? "its records")"
     }
 
-    private func write(_ topic: String, _ session: ClusterSession) {
-        guard session.usesJSON else {
-            return session.output.write("topic \(topic) deleted\n")
-        }
+    private func write(_ topic: String, _ line: String, _ session: ClusterSession) {
+        guard session.usesJSON else { return session.output.write(line + "\n") }
         var object = JSONObject(session.output)
         object.add("topic", topic)
-        object.add("deleted", true)
+        object.add("deleted", !isDryRun)
         object.end()
     }
 }

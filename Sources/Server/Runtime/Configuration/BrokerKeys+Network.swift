@@ -55,7 +55,7 @@ extension ConfigurationKey {
             "connections.max.idle.ms", .long, default: "600000", .medium,
             "Milliseconds after which an idle connection is closed; negative for never."),
         .init(
-            "max.connections", .int, default: "2147483647", limit: .atLeast(1), .medium,
+            "max.connections", .int, default: "2147483647", limit: .atLeast(0), .medium,
             update: .clusterWide,
             """
             The maximum number of connections. Lowering it does not close open ones. Connections \

@@ -47,6 +47,10 @@ package enum ConfigurationRules {
         if let problem = key.problem(with: value) {
             return "\(name)\(key.isSensitive ? "" : "=\(value)") \(problem)"
         }
+        if name == "max.connections", Int(value.filter { !$0.isWhitespace }) == 0 {
+            return "max.connections=0 is allowed only in server.properties: "
+                + "nobody could connect to undo it"
+        }
         return key.update == .readOnly ? readAtStart(name) : nil
     }
 
