@@ -29,6 +29,7 @@ MODULES = (
     "crash",
     "volume",
     "stopping",
+    "stored",
 )
 
 
