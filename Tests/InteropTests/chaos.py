@@ -6,6 +6,8 @@ must be in sync. Every few seconds something happens to a node (`faults.py`), an
 end every acknowledged record is there once, in order, and the three copies of each partition are the
 same bytes.
 
+With --machines the disk of the active controller also fills and stays full (`full_controller.py`).
+
 With --secure all traffic is SASL_SSL, clients need ACLs, and everybody logs in again every few seconds.
 """
 
@@ -17,6 +19,7 @@ import secure
 from cases.security import allow
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AclOperation, AdminClient, NewTopic, ResourceType
+from full_controller import FullController
 from harness import require
 from trial import Trial, parser
 
@@ -155,12 +158,13 @@ def try_out(trial) -> list:
     loads = [Load(client, p, options.rate, trial.until) for p in range(PARTITIONS)]
     for load in loads:
         load.start()
-    trial.disturb()
+    full_controller = FullController(trial, admin, loads)
+    trial.disturb(full_controller if options.machines else None)
     for load in loads:
         load.join()
     wait_for_sync(operator)
     wait_for_healing(cluster)
-    faults = []
+    faults = full_controller.faults
     for load in loads:
         faults += check(load, read_back(operator, load.partition))
         if load.failed:

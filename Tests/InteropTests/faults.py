@@ -51,7 +51,7 @@ def _lose_disk(node, away):
     node.start()
 
 
-def _fill_disk(node, away):
+def fill(node):
     """Its log directory has a file system of its own (`machines.own_disk`)."""
     filler = node.directory / "data" / "filler"
     size = 0
@@ -63,6 +63,11 @@ def _fill_disk(node, away):
                 size += max(1, room - 64) * PAGE
             except OSError:
                 break
+    return filler
+
+
+def _fill_disk(node, away):
+    filler = fill(node)
     time.sleep(away)
     filler.unlink()
     # Who cannot write the metadata log ends, as in Kafka, and is started again by who watches over it.
@@ -98,7 +103,7 @@ DISK = {"lose the disk of": _lose_disk}
 SEGMENTS = {"flip a bit on the disk of": _flip}
 
 
-def disturb(cluster, rng, until, every, log):
+def disturb(cluster, rng, until, every, log, afterwards=None):
     """Returns when the time is over and the last fault is mended."""
     while time.monotonic() + every < until:
         node = rng.choice(cluster.nodes)
@@ -118,3 +123,5 @@ def disturb(cluster, rng, until, every, log):
         time.sleep(max(0, every - (time.monotonic() - begun)))
         for one in cluster.nodes:
             one.require_alive()
+        if afterwards:
+            afterwards()

@@ -43,9 +43,9 @@ class Trial:
     def log(self, text):
         print(f"{time.monotonic() - self.begun:6.1f} s  {text}", flush=True)
 
-    def disturb(self):
+    def disturb(self, afterwards=None):
         rng = random.Random(self.options.seed)
-        disturb(self.cluster, rng, self.until, self.options.every, self.log)
+        disturb(self.cluster, rng, self.until, self.options.every, self.log, afterwards)
 
     def run(self, body) -> int:
         faults = ["the run was cut short"]
