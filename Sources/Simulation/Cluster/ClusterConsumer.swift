@@ -146,6 +146,9 @@ final class ClusterConsumer: @unchecked Sendable {
         let reading = RecordReading(
             name: name, history: history, judge: judge, highWatermark: highWatermark)
         log.records += reading.marks(in: data.records, from: Int64(log.end))
+        if case .bytes(let bytes)? = data.records {
+            link.topic.committed[partition].formUnion(StoredLog.Batch.all(in: bytes))
+        }
         link.later(0...20) { [weak self] in self?.goOn() }
     }
 }

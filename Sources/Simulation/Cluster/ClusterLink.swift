@@ -145,6 +145,8 @@ final class ReplicatedTopic {
     let isFlushed: Bool
     /// Replicas that must be in sync for acks=all.
     let minimumInSync = 2
+    /// By partition, the batches that a consumer has read, and so were committed.
+    var committed: [Set<StoredLog.Batch>]
     private let judge: Judge
     /// A leader epoch. Another topic of the same name has its own.
     struct Term: Hashable {
@@ -162,6 +164,7 @@ final class ReplicatedTopic {
             PartitionHistory("\(name)-\($0)", survivesPowerLoss: isFlushed, judge: judge)
         }
         leaders = histories.map { _ in [:] }
+        committed = histories.map { _ in [] }
     }
 
     /// Some node says who leads a partition in an epoch.

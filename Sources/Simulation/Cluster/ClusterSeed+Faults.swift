@@ -48,6 +48,7 @@ extension ClusterSeed {
 
     private func repairLater(_ node: SimulatedNode) {
         later(Int64(random.below(15_000))) { seed in
+            if seed.isHealed { return }
             seed.scene.trace?(.info, "disk and clock of node \(node.id) are well")
             node.repair()
         }
@@ -61,6 +62,7 @@ extension ClusterSeed {
 
     /// Asks once for other replicas of a partition.
     func reassign(_ partition: Int, to replicas: [Int32]) {
+        committedBatches.noteReassignment(of: partition, to: replicas)
         var wanted = AlterPartitionReassignmentsRequest.ReassignablePartition()
         (wanted.partitionIndex, wanted.replicas) = (Int32(partition), replicas)
         var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
@@ -73,17 +75,21 @@ extension ClusterSeed {
 
     /// Nothing gets from a node to others, or back, or both, for a while.
     private func separate(_ node: SimulatedNode, from others: [SimulatedNode]) {
-        let direction = random.below(4)
-        for other in others {
-            if direction != 1 { scene.fabric.close(from: node.host, to: other.host) }
-            if direction != 2 { scene.fabric.close(from: other.host, to: node.host) }
-        }
-        networkTroubles += 1
+        close(node, from: others, random.below(4))
         let number = networkTroubles
         later(Int64(random.below([300, 3000, 15_000][random.below(3)]))) { seed in
             if seed.networkTroubles != number { return }
             seed.scene.trace?(.info, "the network is well")
             seed.scene.fabric.openAll()
         }
+    }
+
+    /// - Parameter direction: 1 closes the ways to the node, 2 those from it, any other number both.
+    func close(_ node: SimulatedNode, from others: [SimulatedNode], _ direction: Int) {
+        for other in others {
+            if direction != 1 { scene.fabric.close(from: node.host, to: other.host) }
+            if direction != 2 { scene.fabric.close(from: other.host, to: node.host) }
+        }
+        networkTroubles += 1
     }
 }

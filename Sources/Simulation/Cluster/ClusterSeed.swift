@@ -6,7 +6,8 @@ internal import Synchronization
 /// A run of a cluster of three nodes and its clients, faults and all, from one number.
 ///
 /// Phases: the nodes start, and a topic is made; clients work while things go wrong; things go well
-/// again, and everyone has to get on; the clients end, and an audit compares what there is with what was
+/// again, and everyone has to get on; one `ClusterIncident` happens; the clients end,
+/// and an audit compares what there is with what was
 /// promised, and the replicas with each other. The first thing that is illegal ends the run.
 package final class ClusterSeed: NodesSeed {
     let scene: ClusterScene
@@ -23,15 +24,25 @@ package final class ClusterSeed: NodesSeed {
     /// Counts how often the network was disturbed: the end of an earlier trouble does not end a later one.
     var networkTroubles = 0
     var powerLosses = PowerLosses()
+    let committedBatches: CommittedBatchCheck
+    var incidentRandom: SeededRandom
+    let incident: ClusterIncident
+    /// The node that the incident breaks or restores.
+    let victim: SimulatedNode
+    /// Of the victim's disk, from some moment of the random faults.
+    var backup: DiskState?
 
     private static let nodeCount = 3
     static let offsetsPartitions = 2
     /// Milliseconds within which everyone has to get on when nothing goes wrong any more.
-    private static let healing: Int64 = 30_000
+    static let healing: Int64 = 30_000
 
-    /// - Parameter trace: gets a line for each thing that happens, with its time.
+    /// - Parameters:
+    ///   - incident: in place of the one that the seed chooses.
+    ///   - trace: gets a line for each thing that happens, with its time.
     package init(
-        seed: UInt64, sabotage: Sabotage = .none, trace: (@Sendable (String) -> Void)? = nil
+        seed: UInt64, sabotage: Sabotage = .none, incident: ClusterIncident? = nil,
+        trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         let lag = [1000, 5000, 30_000][random.below(3)]
@@ -73,6 +84,11 @@ package final class ClusterSeed: NodesSeed {
             pace: [50...1000, 500...5000, 3000...12_000][random.below(3)],
             duration: Int64(10_000 + random.below(30_000)), &random)
         self.random = random
+        committedBatches = CommittedBatchCheck(topic, in: scene)
+        incidentRandom = SeededRandom(seed: ~seed)
+        let drawn = ClusterIncident.allCases[incidentRandom.below(ClusterIncident.allCases.count)]
+        self.incident = incident ?? drawn
+        victim = scene.nodes[incidentRandom.below(Self.nodeCount)]
     }
 
     /// Throws the first thing that was illegal.
@@ -81,8 +97,10 @@ package final class ClusterSeed: NodesSeed {
         defer { stopClients() }
         scene.whenMetadataChanges = { [unowned self] in excuseLosses($0) }
         try begin()
+        scheduleMachineEvents()
         try suffer()
         try heal()
+        try undergoIncident()
         try audit()
         try stopAll()
         return BrokerSeed.Outcome(
@@ -103,6 +121,10 @@ package final class ClusterSeed: NodesSeed {
 
     private func begin() throws(Violation) {
         scene.fabric.weather = .calm
+        // Nodes that found the cluster themselves keep the voters and their addresses in the metadata log.
+        if incidentRandom.chance(2) {
+            for node in scene.nodes { node.change { $0 = DiskState() } }
+        }
         for node in scene.nodes { node.start() }
         try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
         scene.onLoop { [asker] in asker.start() }
@@ -188,13 +210,14 @@ package final class ClusterSeed: NodesSeed {
         }
     }
 
-    private func heal() throws(Violation) {
-        isHealed = true
+    /// Ends all faults, and waits until all nodes are up.
+    func repairMachines() throws(Violation) {
         scene.fabric.weather = .calm
         scene.fabric.openAll()
         for node in scene.nodes {
             node.goOn()
             node.repair()
+            if node.needsRestart { node.kill() }
         }
         scene.trace?(.info, "everything is well again")
         // Who recovers or stops on a slow disk gets to the end of that first.
@@ -206,6 +229,11 @@ package final class ClusterSeed: NodesSeed {
             for node in scene.nodes where node.isDown { node.start() }
             return scene.nodes.allSatisfy(\.isUp)
         }
+    }
+
+    private func heal() throws(Violation) {
+        isHealed = true
+        try repairMachines()
         let (before, topics) = (producers.map(\.settledCount), passing.number)
         let answers = consumers.map(\.answerCount) + committers.map(\.answerCount)
         // A client may have a dead connection to each node, and finds that out by waiting.

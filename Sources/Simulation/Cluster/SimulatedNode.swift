@@ -22,6 +22,7 @@ final class SimulatedNode: @unchecked Sendable {
         let network: SimulatedNetwork
         /// Something was wrong with its disk: it may fail, give up, and end uncleanly.
         let hadTrouble = Flag()
+        let hadFailedDisk = Flag()
 
         init(
             disk: SimulatedDisk, lifetime: Lifetime, background: SimulatedBackground,
@@ -73,6 +74,8 @@ final class SimulatedNode: @unchecked Sendable {
     private var isDiskHanging = false
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
+    /// Observes the disk of each process that starts from now on.
+    var whenDiscarding: Discard.Observer?
 
     /// What it knows of the cluster; nil if it was never up.
     var image: MetadataImage? {
@@ -175,6 +178,7 @@ final class SimulatedNode: @unchecked Sendable {
     private func makeRun(_ content: DiskState) -> Run {
         let disk = SimulatedDisk(
             content, seed: seed &+ runs, clock: agenda.clock, costs: .machine, trace: nil)
+        disk.observeDiscards(whenDiscarding)
         let lifetime = Lifetime()
         let background = SimulatedBackground(agenda: agenda, lifetime: lifetime)
         let network = SimulatedNetwork(
@@ -313,6 +317,9 @@ final class SimulatedNode: @unchecked Sendable {
         clock.set(skewMilliseconds: 0)
     }
 
+    /// Its process has met a failed disk. As in Kafka, only a new process uses that disk again.
+    var needsRestart: Bool { run?.hadFailedDisk.isSet ?? false }
+
     /// What it says the time to be jumps.
     func setClock(aheadBy milliseconds: Int64) { clock.set(skewMilliseconds: milliseconds) }
 
@@ -327,6 +334,7 @@ final class SimulatedNode: @unchecked Sendable {
         run.disk.faults.capacity = capacity
         run.disk.faults.slowSyncs = slowSyncs
         run.disk.faults.isFailed = isDiskFailed
+        if isDiskFailed { run.hadFailedDisk.set() }
         let hang = run.lifetime.diskHang
         run.disk.faults.hang = isDiskHanging ? hang : nil
         if isDiskHanging { hang.begin() } else { hang.end(on: agenda) }
@@ -338,6 +346,10 @@ final class SimulatedNode: @unchecked Sendable {
         setPause(until: agenda.now.adding(milliseconds: milliseconds))
         trace?(.info, "pauses for \(milliseconds) ms")
     }
+
+    /// Pauses for half a second from now. A paused thread sleeps until the end that it saw, so a pause of unknown
+    /// length has to be renewed in steps.
+    func prolongPause() { setPause(until: agenda.now.adding(milliseconds: 500)) }
 
     /// Ends a pause.
     func goOn() { setPause(until: agenda.now) }

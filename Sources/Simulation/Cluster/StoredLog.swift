@@ -3,7 +3,7 @@ internal import ApusRecordFormat
 
 /// A partition's log as it lies on the disk of a node.
 struct StoredLog {
-    struct Batch: Equatable {
+    struct Batch: Hashable {
         let start: Int64
         let end: Int64
         let epoch: Int32
@@ -29,11 +29,7 @@ struct StoredLog {
             let (header, end) = (batch.header, found.last?.end)
             do throws(BatchError) { try batch.validate(from: .log) } catch { break }
             if let end, end != header.baseOffset.rawValue { break }
-            found.append(
-                Batch(
-                    start: header.baseOffset.rawValue, end: header.nextOffset.rawValue,
-                    epoch: header.partitionLeaderEpoch.rawValue,
-                    checksum: CRC32C.checksum(batch.bytes)))
+            found.append(Batch(batch))
         }
         return found
     }
@@ -42,5 +38,22 @@ struct StoredLog {
     var end: Int {
         let batches = batches
         return batches.first?.start == 0 ? Int(batches.last?.end ?? 0) : 0
+    }
+}
+
+extension StoredLog.Batch {
+    init(_ batch: RecordBatch) {
+        let header = batch.header
+        self.init(
+            start: header.baseOffset.rawValue, end: header.nextOffset.rawValue,
+            epoch: header.partitionLeaderEpoch.rawValue, checksum: CRC32C.checksum(batch.bytes))
+    }
+
+    /// The whole batches at the start of `bytes`.
+    static func all(in bytes: Bytes) -> [Self] {
+        var batches = RecordBatches(bytes)
+        var found: [Self] = []
+        while let batch = try? batches.next() { found.append(Self(batch)) }
+        return found
     }
 }

@@ -15,6 +15,9 @@ package final class SimulatedDisk: FileSystem {
         var isOff = false
         var refusedForRoom = 0
         var locks: Set<String> = []
+        var whenDiscarding: Discard.Observer?
+        /// By file, where its last write began, if that write failed.
+        var failedWrites: [Int: Int] = [:]
         let defects: DiskDefects
         let clock: SimulatedClock?
         let costs: WorkCosts
@@ -53,6 +56,10 @@ package final class SimulatedDisk: FileSystem {
     package var faults: DiskFaults {
         get { core.withLock { $0.faults } }
         set { core.withLock { $0.faults = newValue } }
+    }
+
+    func observeDiscards(_ observer: Discard.Observer?) {
+        core.withLock { $0.whenDiscarding = observer }
     }
 
     /// How many writes did not fit into `faults.capacity`.
@@ -139,6 +146,7 @@ package final class SimulatedDisk: FileSystem {
                 id = found
                 if case .replace = mode, core.state.files[id]?.current.size ?? 0 > 0 {
                     try core.begin("empty", path)
+                    core.whenDiscarding?(Discard(path: path), core.state)
                     core.state.change(file: id, .resize(0))
                 }
             case nil:
@@ -214,6 +222,8 @@ package final class SimulatedDisk: FileSystem {
             }
             if node == replaced { return }
             try core.begin("rename to \(target)", path)
+            if replaced != nil { core.whenDiscarding?(Discard(path: target), core.state) }
+            core.whenDiscarding?(Discard(path: path, newPath: target), core.state)
             core.rename(name, newName, node, in: directory)
             if case .file(let id) = replaced {
                 core.state.unlinked(file: id)
@@ -228,6 +238,7 @@ package final class SimulatedDisk: FileSystem {
             else { throw Refusal(code: ENOENT) }
             guard case .file(let id) = node else { throw Refusal(code: EISDIR) }
             try core.begin("remove", path)
+            core.whenDiscarding?(Discard(path: path), core.state)
             core.state.change(directory: directory, .unlink(name, node))
             core.state.unlinked(file: id)
         }

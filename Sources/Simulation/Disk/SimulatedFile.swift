@@ -62,6 +62,7 @@ final class SimulatedFile: File {
             } else {
                 core.state.skipChange()
             }
+            core.failedWrites[id] = code.map { _ in position }
             if let code { throw Refusal(code: code) }
         }
     }
@@ -70,6 +71,10 @@ final class SimulatedFile: File {
         try disk.change("truncate to \(size)", path) { (core) throws(Refusal) in
             try Self.check(size, 0)
             try core.begin("truncate to \(size)", path)
+            // What a failed write left behind was never stored.
+            if size < core.failedWrites[id] ?? .max {
+                core.whenDiscarding?(Discard(path: path, position: size), core.state)
+            }
             core.state.touch(file: id, core.now)
             core.state.change(file: id, .resize(size))
         }

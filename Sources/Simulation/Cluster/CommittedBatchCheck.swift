@@ -1,0 +1,82 @@
+internal import ApusPrimitives
+
+/// Checks that no committed batch leaves an undamaged disk unless an operator asked.
+///
+/// It sees every call by which a node truncates, deletes or replaces a segment of the topic. A batch is committed once
+/// a consumer has read it. It may go only if:
+/// - another segment on that disk has it, such as a tail that was set aside;
+/// - a loss of power damaged the log before it;
+/// - a reassignment took the replica from the node, and the whole directory goes.
+///
+/// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
+final class CommittedBatchCheck: @unchecked Sendable {
+    private let topic: ReplicatedTopic
+    private let judge: Judge
+    private let nodeIDs: [Int]
+    /// By partition, the nodes that a reassignment has left out.
+    private var unassigned: [Set<Int>]
+
+    /// The nodes must not have started yet.
+    init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
+        (self.topic, judge, nodeIDs) = (topic, scene.judge, scene.nodes.map(\.id))
+        unassigned = topic.histories.map { _ in [] }
+        for node in scene.nodes {
+            node.whenDiscarding = { [weak self, id = node.id] in self?.check($0, on: $1, of: id) }
+        }
+    }
+
+    /// An operator asks that only these nodes keep the partition.
+    func noteReassignment(of partition: Int, to replicas: [Int32]) {
+        unassigned[partition].formUnion(nodeIDs.filter { !replicas.contains(Int32($0)) })
+    }
+
+    /// Whether the server has renamed the file, or its directory, in order to delete it.
+    private static func isDoomed(_ path: String) -> Bool {
+        DiskState.components(path).contains { $0.hasSuffix(".deleted") || $0.hasSuffix("-delete") }
+    }
+
+    private static func path(_ path: String, belongsTo partition: String) -> Bool {
+        DiskState.components(path).contains { $0.hasPrefix(partition) }
+    }
+
+    private func check(_ discard: Discard, on disk: DiskState, of node: Int) {
+        // Most calls concern indexes, snapshots and checkpoints, and must cost little.
+        let isFile = disk.size(discard.path) != nil
+        guard !isFile || discard.path.hasSuffix(".log"), !Self.isDoomed(discard.path),
+            discard.newPath.map(Self.isDoomed) ?? true,
+            let index = topic.histories.firstIndex(where: {
+                Self.path(discard.path, belongsTo: $0.name)
+            })
+        else { return }
+        let name = topic.histories[index].name
+        let directory = "/data/\(name)"
+        if discard.path == directory, unassigned[index].contains(node) { return }
+
+        let affected =
+            isFile ? [discard.path] : disk.paths.filter { $0.hasPrefix(discard.path + "/") }
+        var lost = affected.flatMap { batches(in: $0, from: discard.position, on: disk) }
+            .filter(topic.committed[index].contains)
+        if lost.isEmpty { return }
+        if discard.path.hasPrefix(directory + "/") {
+            let undamaged = StoredLog(directory, on: disk).batches
+            if undamaged.first?.start != 0 { return }
+            lost = lost.filter(Set(undamaged).contains)
+        }
+        let others = disk.paths.filter {
+            $0.hasSuffix(".log") && Self.path($0, belongsTo: name) && !Self.isDoomed($0)
+                && !affected.contains($0)
+        }
+        let kept = others.flatMap { batches(in: $0, on: disk) }
+        guard let first = Set(lost).subtracting(kept).min(by: { $0.start < $1.start }) else {
+            return
+        }
+        judge.accuse("node \(node) discards committed records of \(name): \(first.text)")
+    }
+
+    private func batches(
+        in path: String, from position: Int = 0, on disk: DiskState
+    ) -> [StoredLog.Batch] {
+        guard disk.size(path) ?? 0 > position, let content = disk.content(path) else { return [] }
+        return StoredLog.Batch.all(in: Bytes(Array(content[position...])))
+    }
+}

@@ -1,0 +1,62 @@
+import ApusPrimitives
+import Testing
+
+@testable import ApusSimulation
+
+@Suite("Broken machines and recoveries in cluster runs")
+struct ClusterIncidentTests {
+    @Test(
+        "the cluster keeps its promises through an incident",
+        arguments: sampled(ClusterIncident.allCases.reversed(), oneIn: 5))
+    func incident(_ incident: ClusterIncident) throws {
+        #expect(try ClusterSeed(seed: 2, incident: incident).run().batches > 0)
+    }
+
+    @Test("the availability check passes with one node paused, and fails with two")
+    func availability() throws {
+        let field = try ClusterField()
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let check = AvailabilityCheck(topic, in: field.scene)
+        check.start()
+        defer { check.stop() }
+        let leader = try field.leader()
+        field.node(leader).pause(milliseconds: 60_000)
+        try check.require(pausesBelow: 15_000, for: 1000, "without one node")
+        field.node(leader % 3 + 1).pause(milliseconds: 60_000)
+        let violation = #expect(throws: Violation.self) {
+            try check.require(pausesBelow: 15_000, for: 1000, "without two nodes")
+        }
+        #expect(violation?.description.hasSuffix("for 15000 ms without two nodes") == true)
+    }
+
+    @Test("a follower that truncates committed records is noticed, though it fetches them again")
+    func discardedRecords() throws {
+        func restartLeaders(_ sabotage: Sabotage) throws {
+            let field = try ClusterField(sabotage: sabotage)
+            let topic = ReplicatedTopic(
+                ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+            let check = CommittedBatchCheck(topic, in: field.scene)
+            // The check observes a node from its next start on.
+            for id in field.replicas {
+                field.node(id).kill()
+                try field.start([id])
+                try field.requireEqualReplicas()
+            }
+            for number in Int32(0)..<5 {
+                try field.insist(field.records(number..<number + 1))
+                let leader = try field.leader()
+                let log = StoredLog(
+                    "/data/\(ClusterField.partition)", on: field.node(leader).content)
+                topic.committed[0].formUnion(log.batches)
+                field.node(leader).kill()
+                try field.leader(after: leader)
+                try field.start([leader])
+                try field.requireEqualReplicas()
+            }
+            withExtendedLifetime(check) {}
+        }
+        try restartLeaders(.none)
+        let violation = #expect(throws: Violation.self) { try restartLeaders(.cutToWatermark) }
+        #expect(violation?.description.contains(" discards committed records of field-0") == true)
+    }
+}
