@@ -82,7 +82,7 @@ struct VoterChangeTests {
 
         // Who is left says once whom it misses.
         cluster.stop(2)
-        let line = "2 of its 3 voters have to run; no answer comes from"
+        let line = "2 of its 3 voters have to run; no response from"
         try eventually { cluster.log.all.contains { $0.contains(line) } }
         let said = cluster.log.all.filter { $0.contains(line) }
         #expect(said.count == 1)

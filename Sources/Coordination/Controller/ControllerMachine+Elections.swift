@@ -75,11 +75,12 @@ extension ControllerMachine {
         switch type {
         case .preferred:
             guard let preferred = partition.replicas.first, preferred != partition.leader else {
-                throw Refusal(.electionNotNeeded, "The first replica leads the partition.")
+                throw Refusal(.electionNotNeeded, "The preferred replica is already the leader.")
             }
             guard partition.isr.contains(preferred), image.isAble(preferred, for: partition) else {
                 throw Refusal(
-                    .preferredLeaderNotAvailable, "The first replica is not in sync, or not there.")
+                    .preferredLeaderNotAvailable, "The preferred replica is offline or not in sync."
+                )
             }
             change.election = .preferred
         case .unclean:
@@ -88,7 +89,7 @@ extension ControllerMachine {
             }
             let live = partition.replicas.filter { image.isAble($0, for: partition) }
             guard let first = live.first else {
-                throw Refusal(.eligibleLeadersNotAvailable, "None of the replicas is there.")
+                throw Refusal(.eligibleLeadersNotAvailable, "All replicas are offline.")
             }
             if let named, !live.contains(named) {
                 throw Refusal(.eligibleLeadersNotAvailable, "Broker \(named) has no live replica.")

@@ -38,7 +38,7 @@ extension ControllerMachine {
                     guard records.count < Self.recordLimit else {
                         throw Refusal(
                             .policyViolation,
-                            "\(Self.recordLimit) partitions is the most to reassign in one request."
+                            "One request can reassign at most \(Self.recordLimit) partitions."
                         )
                     }
                     var change = PartitionChange(partition)
@@ -74,7 +74,7 @@ extension ControllerMachine {
             throw Refusal(
                 .invalidReplicationFactor,
                 "The partition has \(count) replicas, not \(replicas.count), and the request does not "
-                    + "allow for another number.")
+                    + "allow changing the replication factor.")
         }
     }
 
@@ -109,7 +109,7 @@ extension ControllerMachine {
             guard let first = original.first, schema.uncleanElections(in: image)(own) else {
                 throw Refusal(
                     .invalidReplicaAssignment,
-                    "None of the replicas that the partition had before is in sync: going back to them would "
+                    "None of the original replicas is in sync, so canceling the reassignment would "
                         + "lose records.")
             }
             // With an empty in-sync set the logs are compared first. Only eligible leader replicas allow one.

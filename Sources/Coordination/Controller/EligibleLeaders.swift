@@ -46,7 +46,7 @@ extension ControllerMachine {
             throw Refusal(
                 .invalidConfig,
                 "\(MetadataImage.minimumSetting) is set for topics or for the whole cluster, not for one "
-                    + "broker: eligible leader replicas rest on it.")
+                    + "broker: eligible leader replicas depend on it.")
         }
         return topics.flatMap { topic in
             topic.partitions.filter { partition in

@@ -13,14 +13,16 @@ extension ProduceRequest: GuardedRequest {
         }
         if refused.isEmpty { return .allowed }
         let answers = answers(to: refused, .topicAuthorizationFailed)
-        if acks == 0 { return .closed("it is not allowed to write to \(refused[0].name)") }
+        if acks == 0 {
+            return .closed("the client is not authorized to write to \(refused[0].name)")
+        }
         return .partly { $0.responses += answers }
     }
 
     private func refusal(
         _ what: String, _ fill: (inout ProduceResponse) -> Void
     ) -> Verdict<ProduceResponse> {
-        if acks == 0 { return .closed("it is not allowed \(what)") }
+        if acks == 0 { return .closed("the client is not authorized \(what)") }
         var response = ProduceResponse()
         fill(&response)
         return .refused(response)
@@ -35,7 +37,7 @@ extension ProduceRequest: GuardedRequest {
             answer.partitionResponses = topic.partitionData.map { data in
                 var part = ProduceResponse.PartitionProduceResponse()
                 part.index = data.index
-                part.fill(Refusal(code, "This is not allowed."))
+                part.fill(Refusal(code, "Authorization failed."))
                 return part
             }
             return answer

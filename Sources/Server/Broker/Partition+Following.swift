@@ -78,8 +78,9 @@ extension Partition {
             {
                 let path = try log.setAsideTail(from: end)
                 context.warn(
-                    "the leader of \(id) lacks committed records: offsets from \(end) on are lost here, too"
-                        + (path.map { ". They are kept in \($0): apus log dump reads it" } ?? ""))
+                    "the leader of \(id) lacks committed records: this replica also loses offsets from \(end) on"
+                        + (path.map { ". They are kept in \($0); read them with apus log dump" }
+                            ?? ""))
             }
             try log.truncate(to: end)
         }

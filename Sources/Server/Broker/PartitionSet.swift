@@ -82,7 +82,8 @@ final class PartitionSet: Sendable {
         for topic in removed { world.log(.info, "topic \(topic.name) deleted") }
         for topic in changes.topics(.made).compactMap({ image.topic($0) }) {
             let count = topic.partitions.count
-            world.log(.info, "topic \(topic.name) made, \(count) partition\(count == 1 ? "" : "s")")
+            world.log(
+                .info, "topic \(topic.name) created, \(count) partition\(count == 1 ? "" : "s")")
         }
     }
 

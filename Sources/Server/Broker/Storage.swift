@@ -89,7 +89,7 @@ final class Storage: Sendable {
             do throws(LogError) {
                 try directory.writeCheckpoints()
             } catch {
-                world.log(.error, "checkpoints of \(directory.path): \(error)")
+                world.log(.error, "cannot write the checkpoints of \(directory.path): \(error)")
             }
         }
     }
@@ -117,7 +117,7 @@ final class Storage: Sendable {
             do throws(LogError) {
                 try directory.close(brokerEpoch: brokerEpoch)
             } catch {
-                world.log(.error, "closing \(directory.path): \(error)")
+                world.log(.error, "cannot close \(directory.path): \(error)")
                 isClean = false
             }
         }

@@ -116,7 +116,9 @@ final class ClusterUpkeep: @unchecked Sendable {
             { machine, _ in machine.growInternalTopics() },
             answer: { [log] result in
                 for topic in (try? result.get()) ?? [] {
-                    log(.info, "topic \(topic) gets more replicas, for there are more brokers")
+                    log(
+                        .info,
+                        "adding replicas to topic \(topic) because more brokers are available")
                 }
             })
     }

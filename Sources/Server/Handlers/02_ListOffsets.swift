@@ -38,7 +38,7 @@ struct ListOffsetsHandler: RequestHandler {
             ) { [self] request, interest in
                 if let response = find(request, for: interest) { call.answer(response) }
             }
-            if !isTaken { call.close("too much background work waits for ListOffsets") }
+            if !isTaken { call.close("the background queue is too full for ListOffsets") }
         }
     }
 

@@ -19,7 +19,7 @@ struct DescribeLogDirsHandler: RequestHandler {
             call.answer(describe(request))
         }
         if !accepted {
-            call.close("too much background work waits for DescribeLogDirs")
+            call.close("the background queue is too full for DescribeLogDirs")
         }
     }
 
@@ -90,7 +90,9 @@ struct DescribeLogDirsHandler: RequestHandler {
             return partition
         } catch {
             // It may have taken its place meanwhile.
-            if !isCopy { storage.world.log(.warn, "size of \(log.topicPartition): \(error)") }
+            if !isCopy {
+                storage.world.log(.warn, "cannot read the size of \(log.topicPartition): \(error)")
+            }
             return nil
         }
     }

@@ -125,7 +125,7 @@ final class PeerLink: ConnectionHandler, @unchecked Sendable {
         lastNumber += 1
         let number = lastNumber
         let timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
-            timeOut(number, "\(Request.apiKey) was not answered within \(milliseconds) ms")
+            timeOut(number, "\(Request.apiKey) got no response within \(milliseconds) ms")
         }
         return Pending(
             apiKey: Request.apiKey, versions: versions ?? Request.versions, timer: timer,

@@ -354,7 +354,7 @@ extension MetadataLog {
         guard isOnlyVoter else { throw .quorumState(path: electionPath, reason: reason) }
         world.log(
             .warn,
-            "\(electionPath) is damaged (\(reason)): it is made anew from the metadata log, whose "
+            "\(electionPath) is damaged (\(reason)): it is rebuilt from the metadata log, whose "
                 + "latest leader epoch is \(last)")
         return nil
     }

@@ -427,7 +427,7 @@ final class QuorumDriver: @unchecked Sendable {
                 loop.execute { self.failed("metadata log: \(error)") }
             }
         }
-        if !isTaken { failed("too much background work waits to write the metadata log") }
+        if !isTaken { failed("the background queue is too full to write the metadata log") }
     }
 
     /// The answer with the records that it names.
@@ -486,7 +486,7 @@ extension QuorumDriver {
         }
         let silent = machine.silentVoters
         let (what, named) =
-            silent.isEmpty ? ("these are", voters.voters) : ("no answer comes from", silent)
+            silent.isEmpty ? ("these are", voters.voters) : ("no response from", silent)
         let list = named.map { voter in
             voter.endpoints.first.map { "\(voter.id)@\($0.host):\($0.port)" } ?? "\(voter.id)"
         }

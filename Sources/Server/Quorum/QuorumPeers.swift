@@ -184,7 +184,7 @@ final class QuorumPeers: @unchecked Sendable {
                         if translated.error == .inconsistentClusterId { warnOfOtherCluster(link) }
                         answer(.success(translated))
                     } catch {
-                        world.log(.warn, "an answer of \(link.endpoint): \(error)")
+                        world.log(.warn, "invalid response from \(link.endpoint): \(error)")
                         answer(.failure(.disconnected))
                     }
                 case .failure(.refused): answer(.failure(.refused))

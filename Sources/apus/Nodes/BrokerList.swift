@@ -46,8 +46,8 @@ struct BrokerList: ClusterCommand {
         if try await !session.admin.hasController() {
             code = session.say(
                 ClientError.invalid(
-                    "the controllers have no leader, so nobody notices who comes and goes: states are those "
-                        + "of before; apus quorum status says more"))
+                    "the controllers have no leader, so the broker states may be "
+                        + "out of date; apus quorum status says more"))
         }
         let topics = try await session.cluster.describe(topics: nil, by: session.deadline).topics
         let rows = rows(brokers, topics)

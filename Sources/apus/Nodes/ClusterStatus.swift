@@ -8,11 +8,11 @@ struct ClusterStatus: ClusterCommand {
 
         Shows the brokers, their bytes on disk, and what is wrong. A cluster is healthy
         if its controllers have a leader and follow it, every broker is active and
-        answers, no log directory is offline, and all replicas are in sync. Otherwise
+        responds, no log directory is offline, and all replicas are in sync. Otherwise
         the exit code is 1. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
-          --watch                 again every two seconds
+          --watch                 refreshes every two seconds
 
           $ apus cluster --wait-healthy --timeout 5m
 
@@ -131,7 +131,7 @@ private struct ClusterHealth {
         else { return }
         let count = metadata.topics.flatMap(\.partitions).count(where: isSo)
         problems.append(
-            "\(count.counted("partition")) \(state); begin with apus topic describe \(first.name)")
+            "\(count.counted("partition")) \(state); start with apus topic describe \(first.name)")
     }
 
     var partitionCount: Int { metadata.topics.reduce(0) { $0 + $1.partitions.count } }

@@ -7,12 +7,12 @@ struct PartitionElect: ClusterCommand {
     static let help = """
         usage: apus partition elect [TOPIC[:PARTITIONS]]... [OPTION]...
 
-        Has partitions led by their first replicas again.
+        Moves the leadership of partitions back to their preferred replicas.
 
-          --unclean               those without a leader get the live replica with the
-                                  best log: records may be lost
+          --unclean               partitions without a leader get the live replica with
+                                  the best log: records may be lost
           --leader BROKER         with --unclean: elects this replica instead
-          --execute               does it; without it nothing is changed
+          --execute               runs the election; otherwise nothing is changed
 
           $ apus partition elect orders --execute
 
@@ -123,7 +123,7 @@ struct PartitionElect: ClusterCommand {
         }
         table.write(to: output)
         output.write(
-            elected.map { "\($0.count.counted("partition")) with another leader\n" }
+            elected.map { "\($0.count.counted("partition")) with a new leader\n" }
                 ?? "nothing was changed; the same command with --execute does it\n")
     }
 

@@ -76,7 +76,8 @@ extension ConsumerGroup {
             {
                 throw Refusal(
                     .fencedMemberEpoch,
-                    "Member \(other.id) is in the group already, and not as instance \(instance).")
+                    "Member \(other.id) is already in the group, but not with instance id \(instance)."
+                )
             }
             guard let current = staticMember(instance) else {
                 if isJoining { return ConsumerMember(id: request.memberId) }

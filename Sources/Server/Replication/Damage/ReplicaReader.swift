@@ -57,7 +57,7 @@ struct ReplicaReader {
         let code = response.errorCode != 0 ? response.errorCode : part?.errorCode ?? 0
         if code != 0 {
             let name = ErrorCode(rawValue: code)?.name ?? "error \(code)"
-            return .failure(ReplicaReadError(reason: "it answers \(name)"))
+            return .failure(ReplicaReadError(reason: "it returned \(name)"))
         }
         guard case .bytes(let records)? = part?.records, !records.isEmpty else {
             return .failure(ReplicaReadError(reason: "it has no records there"))
