@@ -1,0 +1,79 @@
+import ApusPrimitives
+import LogCore
+import Testing
+
+@Suite("Which records may be sent without a check") struct TrustTests {
+    private static let first = "00000000000000000000.log"
+    private let scene: Scene
+
+    init() throws {
+        scene = try Scene {
+            $0.segmentBytes = 1000
+            $0.indexIntervalBytes = 150
+        }
+    }
+
+    private func filled() throws -> (LogDirectory, Log) {
+        let (directory, log) = try scene.create()
+        for number in 10..<40 { try log.append("record \(number)", timestamp: scene.now.rawValue) }
+        return (directory, log)
+    }
+
+    private func isTrusted(_ log: Log, from offset: Int64 = 0, maxBytes: Int = 1000) throws -> Bool
+    {
+        let slice = try log.read(from: Offset(offset), maxBytes: maxBytes)
+        return slice.trust.byteCount == slice.count
+    }
+
+    @Test("new records need no probe, older ones a probe, and old ones a check")
+    func aging() throws {
+        let (directory, log) = try filled()
+        #expect(try isTrusted(log) && log.read(from: .zero, maxBytes: 1000).trust.probe == nil)
+        let written = scene.now
+        scene.clock.advance(by: 1000)
+        let slice = try log.read(from: .zero, maxBytes: 1000)
+        #expect(slice.trust.probe == 0..<slice.count)
+        let probe = FileProbe(modified: written, isCached: true)
+        #expect(try log.noteProbe(probe, for: slice) == slice.count)
+        #expect(try log.read(from: .zero, maxBytes: 1000).trust.probe == nil)
+        scene.clock.advance(by: 600_000)
+        #expect(try !isTrusted(log))
+        #expect(try log.verify(from: .zero, byteCount: 1000) == nil && isTrusted(log))
+        try directory.close()
+    }
+
+    @Test("on a file system without a page cache, records can be sent right after their check")
+    func neverCached() throws {
+        let (directory, log) = try filled()
+        let probe = FileProbe(modified: scene.now, isCached: false)
+        scene.clock.advance(by: 100)
+        #expect(try log.noteProbe(probe, for: log.read(from: .zero, maxBytes: 1000)) == 0)
+        #expect(try log.verify(from: .zero, byteCount: 1000) == nil)
+        scene.clock.advance(by: 100)
+        let slice = try log.read(from: .zero, maxBytes: 1000)
+        #expect(try slice.trust.probe != nil && log.noteProbe(probe, for: slice) == slice.count)
+        try directory.close()
+    }
+
+    @Test("whichever bit flips, a reader of single batches gets the right one or none")
+    func everyBit() throws {
+        let (directory, log) = try filled()
+        let pristine = try scene.content(Self.first)
+        let size = try log.read(from: .zero, maxBytes: 1).count
+        let file = try PosixFileSystem().open("\(scene.partitionPath)/\(Self.first)", .readWrite)
+        for position in 0..<pristine.count {
+            for mask: UInt8 in position % size == 7 ? [1, 2, 4, 8, 16] : [4] {
+                try file.write(Bytes([pristine[position] ^ mask]), at: position)
+                scene.clock.advance(by: 600_001)
+                let offset = Offset(Int64(position / size))
+                // A header that cannot be read throws, and so nothing is sent.
+                _ = try? log.verify(from: offset, byteCount: 1)
+                if let slice = try? log.read(from: offset, maxBytes: 1) {
+                    #expect(slice.trust.byteCount == 0, "mask \(mask) at \(position)")
+                }
+            }
+            try file.write(Bytes([pristine[position]]), at: position)
+        }
+        try directory.close()
+    }
+}
