@@ -221,7 +221,10 @@ extension Partition {
             switch error {
             case nil: body(nil)
             case .offsetOutOfRange:
-                body(Refusal(.notLeaderOrFollower, "the records were cut before they were on disk"))
+                body(
+                    Refusal(
+                        .notLeaderOrFollower, "the records were truncated before they were flushed")
+                )
             case let error?: body(Refusal(error))
             }
         }
@@ -334,7 +337,9 @@ extension Partition {
         }
         let known = context.life(follower.id)?.epoch ?? .none
         if follower.brokerEpoch != .none, follower.brokerEpoch < known {
-            throw Refusal(.notLeaderOrFollower, "broker \(follower.id) is in a later life")
+            throw Refusal(
+                .notLeaderOrFollower,
+                "broker \(follower.id) has registered again with a newer broker epoch")
         }
         do throws(LogError) { try beginRole(&state) } catch { throw Refusal(error) }
         if state.role == nil { throw notLeading }
