@@ -11,6 +11,9 @@ internal import LogCore
 /// `MetadataImage.mayWithdraw` does not allow to leave goes on as usual. Once its directory is well,
 /// a replica fetches and rejoins like any follower.
 ///
+/// A replica that the controller has not removed within a second fetches again, because acks=all waits
+/// for it. When all nodes share a slow disk, there may be no controller for as long as that lasts.
+///
 /// It takes no lock of a partition or a log, because a thread that hangs on the disk may hold it.
 ///
 /// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
@@ -19,6 +22,8 @@ final class Withdrawals: @unchecked Sendable {
     private static let limit = 2000
     /// Milliseconds before the request is repeated for unchanged metadata.
     private static let retryMilliseconds: Int64 = 5000
+    /// Milliseconds for which a replica that is still in the in-sync set stays paused.
+    private static let graceMilliseconds: Int64 = 1000
 
     private let node: BrokerID
     private let epoch: BrokerEpoch
@@ -27,6 +32,7 @@ final class Withdrawals: @unchecked Sendable {
     private let partitions: PartitionSet
     private var requestsInFlight = 0
     private var troubled: [Int] = []
+    private var graceTimer: TimerToken?
     /// What the last requests were based on.
     private var last: (offset: Offset, troubled: [Int], time: MonotonicTime)?
 
@@ -49,7 +55,7 @@ final class Withdrawals: @unchecked Sendable {
     func reconcile(troubled: [Int]) {
         self.troubled = troubled
         if troubled.isEmpty {
-            if last.take() != nil { partitions.pauseFetching([]) }
+            if last.take() != nil { pause([]) }
             return
         }
         let image = member.feed.newest
@@ -72,9 +78,26 @@ final class Withdrawals: @unchecked Sendable {
                 if leaves || !partition.isr.contains(node) { paused.insert(id) }
             }
         }
-        partitions.pauseFetching(paused)
+        pause(paused)
+        if !leaving.isEmpty { resumeMembers(of: paused) }
         for start in stride(from: 0, to: leaving.count, by: Self.limit) {
             send(leaving[start...].prefix(Self.limit))
+        }
+    }
+
+    private func pause(_ ids: Set<TopicPartition>) {
+        if let timer = graceTimer.take() { loop.cancel(timer) }
+        partitions.pauseFetching(ids)
+    }
+
+    /// After the grace period, resumes those that are still in the in-sync set.
+    private func resumeMembers(of paused: Set<TopicPartition>) {
+        let time = loop.now.adding(milliseconds: Self.graceMilliseconds)
+        graceTimer = loop.schedule(at: time) { [weak self] in
+            guard let self else { return }
+            graceTimer = nil
+            let image = member.feed.newest
+            pause(paused.filter { image.partition($0)?.isr.contains(node) != true })
         }
     }
 
