@@ -114,6 +114,15 @@ final class DirectoryContext: Sendable {
         }
     }
 
+    /// As `writing`, for index entries that recovery makes. On a full disk they stay in memory, so that
+    /// the log can still be read and trimmed.
+    func indexing(_ body: () throws(FileError) -> Void) throws(LogError) {
+        do { try body() } catch {
+            let refused = refusal(error)
+            if !error.isNoSpace { throw refused }
+        }
+    }
+
     /// As `writing`, where even a full disk leaves things half done: syncs, truncations, renames.
     func committing<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result {
         do { return try body() } catch { throw fail(error) }

@@ -59,7 +59,10 @@ extension LogLoader {
                 // A segment that was left has its greatest timestamp last.
                 if index < contents.activeIndex {
                     try contents.segments[index].appendTimeEntry(files)
+                    try contents.segments[index].writeIndexes(files)
                 }
+            }
+            try context.indexing { () throws(FileError) in
                 try contents.segments[index].writeIndexes(files)
             }
             index += 1
@@ -134,6 +137,8 @@ extension LogLoader {
         let isPartial = try contents.segments[index].ends(withinBatchAt: scan.end, context)
         try context.committing { () throws(FileError) in
             try contents.segments[index].cut(to: scan.end, files)
+        }
+        try context.indexing { () throws(FileError) in
             try contents.segments[index].writeIndexes(files)
         }
         report(

@@ -151,7 +151,7 @@ extension Segment {
         _ batch: LocatedBatch, _ context: DirectoryContext, _ configuration: LogConfiguration,
         _ visit: (RecordBatchHeader) -> Void
     ) throws(LogError) {
-        try context.writing { () throws(FileError) in
+        try context.indexing { () throws(FileError) in
             try note(
                 batch.header, at: batch.position, interval: configuration.indexIntervalBytes,
                 context.files)
