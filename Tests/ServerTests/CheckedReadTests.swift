@@ -132,10 +132,8 @@ struct CheckedReadTests {
         #expect(try cluster.content(of: "t", on: follower) == whole)
     }
 
-    @Test(
-        "without another replica a consumer gets what comes before the damage, then an error, and can skip it"
-    )
-    func onlyReplica() throws {
+    /// A restarted node with one flipped bit, at a position computed from the size of a batch.
+    private func loneNode(flipping position: (Int) -> Int) throws -> ClusterFixture {
         let cluster = try ClusterFixture(of: 1, ["log.check.interval.ms=-1"])
         try cluster.start([1])
         try cluster.connect(to: 1).createTopic("t")
@@ -145,8 +143,16 @@ struct CheckedReadTests {
         }
         cluster.stop(1)
         let size = try cluster.content(of: "t", on: 1).count / Self.values.count
-        try flipSilently(at: 8 * size - 2, in: cluster.segment(of: "t", on: 1))
+        try flipSilently(at: position(size), in: cluster.segment(of: "t", on: 1))
         try cluster.start([1])
+        return cluster
+    }
+
+    @Test(
+        "without another replica a consumer gets what comes before the damage, then an error, and can skip it"
+    )
+    func onlyReplica() throws {
+        let cluster = try loneNode { size in 8 * size - 2 }
         let client = try cluster.connect(to: 1)
         try #require(try client.consume(7) == Array(Self.expected[..<7]))
         try eventually {
@@ -156,5 +162,17 @@ struct CheckedReadTests {
         }
         #expect(try client.unverified(from: 8).records == Array(Self.expected[8...]))
         #expect(cluster.log.all.count { $0.contains("there is no other replica") } == 1)
+    }
+
+    @Test(
+        "a consumer can skip a batch with a damaged header: its base offset, length or magic",
+        arguments: [5, 10, 16])
+    func skippingDamagedHeader(byte: Int) throws {
+        let cluster = try loneNode { size in 7 * size + byte }
+        defer { cluster.stopAll() }
+        let client = try cluster.connect(to: 1)
+        try eventually { try !client.unverified(from: 11).records.isEmpty }
+        #expect(try client.unverified(from: 7).records.isEmpty)
+        #expect(try client.unverified(from: 8).records == Array(Self.expected[8...]))
     }
 }

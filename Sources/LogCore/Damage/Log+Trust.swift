@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusRecordFormat
 
 /// How much of a slice may be sent without a check (`TrustedRanges`).
 package struct SliceTrust: Sendable {
@@ -128,6 +129,11 @@ extension LogContents {
         }
         var earlier: SegmentPart?
         if let home = segmentIndex(for: offset), home < index { earlier = try part(of: home) }
-        return CheckPlan(range: range, part: try part(of: index), earlier: earlier)
+        var own = try part(of: index)
+        // Such a batch needs no earlier one to confirm its offset, so a reader can skip a damaged header.
+        if (try? segments[index].batch(at: range.lowerBound, context))?.baseOffset == offset {
+            own.start = SegmentPart.Place(position: range.lowerBound, offset: offset)
+        }
+        return CheckPlan(range: range, part: own, earlier: earlier)
     }
 }

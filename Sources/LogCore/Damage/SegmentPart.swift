@@ -39,7 +39,7 @@ struct SegmentPart: Sendable {
     /// All offsets of the segment lie below.
     let end: Offset
     /// At or before the batch that holds `target`.
-    let start: Place
+    var start: Place
     /// Batches from this offset on are to be read.
     let target: Offset
     /// Those of the log. No checksum covers the epoch in a batch.
