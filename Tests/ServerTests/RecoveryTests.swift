@@ -112,6 +112,45 @@ struct RecoveryTests {
         #expect(try await cluster.quorum(asked: 2).voters.keys.sorted() == [1, 2])
     }
 
+    @Test("a forced quorum compares logs, and reuses no lost leader epoch or producer id")
+    func lostNumbers() throws {
+        let cluster = try ClusterFixture(
+            of: 3, ["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"],
+            quorum: .found(at: [1, 2, 3]))
+        func partition() throws -> MetadataResponse.MetadataResponsePartition {
+            try #require(try cluster.connect(to: 2).partitions(of: "t").first)
+        }
+        func newProducerID() throws -> Int64 {
+            var (request, id) = (InitProducerIdRequest(), Int64(-1))
+            request.transactionalId = nil
+            try eventually {
+                id = try cluster.connect(to: 2).call(request, version: 4).producerId
+                return id >= 0
+            }
+            return id
+        }
+        try cluster.start([1, 2, 3])
+        _ = try cluster.fill("t", ["a"])
+        try eventually { try cluster.connect(to: 1).partitions(of: "t").count == 1 }
+        cluster.stop(1)
+        let known = try partition().leaderEpoch
+        for _ in 0..<10 where try partition().leaderEpoch < known + 4 {
+            cluster.stopAll()
+            try cluster.start([2, 3])
+        }
+        let (lostEpoch, lostID) = (try partition().leaderEpoch, try newProducerID())
+        cluster.stopAll()
+
+        _ = try cluster.recoverQuorum(on: 1, "--execute")
+        try cluster.start([1])
+        let waiting = try #require(try cluster.connect(to: 1).partitions(of: "t").first)
+        #expect(waiting.leaderId == -1 && waiting.isrNodes.isEmpty)
+        try cluster.start([2, 3])
+        try eventually { try partition().isrNodes.count == 3 }
+        #expect(try partition().leaderEpoch > lostEpoch)
+        #expect(try newProducerID() > lostID)
+    }
+
     @Test("--standalone refuses a directory whose log names other voters")
     func standalone() throws {
         let cluster = try ClusterFixture(of: 3, quorum: .found(at: [1, 2, 3]))

@@ -1,5 +1,6 @@
 package import ApusPrimitives
 package import ApusRecordFormat
+package import ApusWireProtocol
 
 /// The batch that makes one controller the only voter, without the consent of a majority.
 ///
@@ -35,6 +36,43 @@ package struct ForcedQuorum: Sendable {
     /// How many epochs have passed since a quorum was last forced, or since the cluster began.
     package static func elections(before epoch: LeaderEpoch) -> Int64 {
         Int64(epoch.rawValue) % epochStep
+    }
+}
+
+extension ForcedQuorum {
+    /// More than a partition's elections, and a cluster's producer ids, that a survivor can have missed.
+    private static let (leaderEpochGap, producerIDGap): (Int32, Int64) = (1 << 20, 1 << 32)
+
+    /// The records that keep lost metadata from harming the partitions, which went on with it.
+    ///
+    /// - Leader epochs skip ahead: nobody can follow a leader whose epoch is below that of the records.
+    /// - Producer ids skip ahead: a new producer must not inherit an old one's sequence numbers.
+    /// - In-sync sets are emptied, so that leaders are elected by comparing logs (`PendingElections`).
+    ///   Without eligible leader replicas they cannot be empty.
+    package static func safeguards(after replay: MetadataReplay) -> [MetadataRecord] {
+        let image = replay.published
+        var records: [MetadataRecord] = []
+        image.forEachRecord { record in
+            guard case .partition(var partition) = record,
+                partition.leaderEpoch < .max - 2 * leaderEpochGap
+            else { return }
+            partition.leaderEpoch += leaderEpochGap
+            if image.hasEligibleLeaders, partition.replicas.count > 1 {
+                (partition.leader, partition.isr) = (BrokerID.none.rawValue, [])
+                partition.eligibleLeaderReplicas = nil
+            }
+            records.append(.partition(partition))
+        }
+        // A log without metadata must stay so, for the first controller to initialize it.
+        if image.provenance == .none { return [] }
+        if image.nextProducerID.rawValue < .max - 2 * producerIDGap {
+            var ids = ProducerIdsRecord()
+            (ids.brokerId, ids.nextProducerId) = (-1, image.nextProducerID.rawValue + producerIDGap)
+            records.append(.producerIds(ids))
+        }
+        // The next controller would abort an open transaction, and these records with it.
+        if replay.openTransactionStart == nil { return records }
+        return [.abortTransaction(AbortTransactionRecord())] + records
     }
 }
 

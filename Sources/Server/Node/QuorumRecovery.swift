@@ -1,13 +1,14 @@
 internal import ApusCoordination
 package import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusWireProtocol
 internal import LogCore
 
 /// `--recover-quorum`: makes a stopped controller the only voter, after most voters were lost for good.
 ///
 /// Without `--execute` it only reports how far this node's metadata log goes, on a broker too, so that
-/// the operator can choose the survivor. With it, one batch is appended (`ForcedQuorum`). A crash
-/// leaves the log either with that batch or as it was.
+/// the operator can choose the survivor. With it, one batch changes the voters (`ForcedQuorum`), and
+/// further ones protect the partitions from what was lost. After a crash the command can be repeated.
 package struct QuorumRecovery: Sendable {
     let configuration: BrokerConfiguration
     let executes: Bool
@@ -17,19 +18,25 @@ package struct QuorumRecovery: Sendable {
     /// - Throws: if the node runs, or has no metadata log.
     package func run(_ world: World) throws -> String {
         try MetadataLog.whileStopped(configuration, world) { log, found in
-            let report = try describe(log, found)
-            return (report + (try recover(log, found.log))).map { $0 + "\n" }.joined()
+            let (report, replay) = try describe(log, found)
+            return (report + (try recover(log, found.log, replay))).map { $0 + "\n" }.joined()
         }
     }
 
     /// Returns what was done, or would be.
-    private func recover(_ log: MetadataLog, _ found: QuorumLog) throws -> [String] {
+    private func recover(
+        _ log: MetadataLog, _ found: QuorumLog, _ replay: MetadataReplay
+    ) throws -> [String] {
         let node = configuration.nodeID
         guard configuration.roles.contains(.controller) else {
             return ["Nothing was changed: only a controller can become the quorum."]
         }
         if found.voters.current.isOnly(log.replica) {
-            return ["Nothing was changed: node \(node) is the only voter already."]
+            // The epoch is stored last, so a lower one shows that a recovery was interrupted.
+            let last = found.lastEpoch
+            guard executes, last > .zero, ForcedQuorum.elections(before: last) == 0,
+                storedEpoch(beside: log) ?? .zero < last
+            else { return ["Nothing was changed: node \(node) is the only voter already."] }
         }
         let warning = [
             "Metadata changes after that record are lost: topics, settings, ACLs, credentials, leader",
@@ -49,6 +56,11 @@ package struct QuorumRecovery: Sendable {
             throw MetadataLogError.epochsExhausted(path: log.directory)
         }
         try log.append(forced.records, epoch: forced.epoch)
+        let safeguards = ForcedQuorum.safeguards(after: replay)
+        for batch in MetadataLogCodec.batches(of: safeguards, at: replay.published.metadataVersion)
+        {
+            try log.append(batch, epoch: forced.epoch)
+        }
         try log.log.flush()
         try log.persist(ElectionState(epoch: forced.epoch))
         return warning + [
@@ -64,7 +76,9 @@ package struct QuorumRecovery: Sendable {
         return (try? ElectionState(text: text ?? ""))?.epoch
     }
 
-    private func describe(_ log: MetadataLog, _ found: FoundMetadata) throws -> [String] {
+    private func describe(
+        _ log: MetadataLog, _ found: FoundMetadata
+    ) throws -> (lines: [String], replay: MetadataReplay) {
         var replay = MetadataReplay(
             from: found.snapshot?.image ?? MetadataImage(clusterID: log.clusterID))
         var extent = ReplayedExtent()
@@ -87,7 +101,7 @@ package struct QuorumRecovery: Sendable {
         if !unknown.isEmpty {
             lines.append("partitions on disk that this log does not know: \(unknown.firstFew)")
         }
-        return lines
+        return (lines, replay)
     }
 
     /// By the names of their directories. A log directory that cannot be read is left out.
