@@ -57,6 +57,8 @@ extension QuorumMachine {
         guard settings.kraftVersions.contains(1), let entry = voters.voter(for: settings.replica),
             entry != settings.voter
         else { return nil }
+        // The snapshot may show that this node is not a voter. Rejected updates would keep restarting it.
+        if current.download != nil { return nil }
         // Elections depend on the address, so a new one is sent at once and again after each Fetch.
         let hasMoved = log.voters.kraftVersion >= 1 && entry.endpoints != settings.endpoints
         guard hasMoved ? !current.hasSentUpdate : now >= current.updateTime else { return nil }
