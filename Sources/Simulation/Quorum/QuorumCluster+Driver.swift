@@ -70,7 +70,9 @@ extension QuorumCluster {
             write(effect, on: node)
         case .committed(let end):
             agenda.note(UInt64(bitPattern: end.rawValue))
-            rules.note(committed: end, on: node.disk, voters: disksOfVoters(of: machine))
+            // A change of voters that this step appends later had no part in the commit.
+            let deciding = machine.log.voters.state(below: node.disk.end).voters
+            rules.note(committed: end, on: node.disk, voters: disks(of: deciding))
             rules.note(machine.log.voters.state(below: end), below: end, by: node.replica)
             if node.activeEpoch != nil { crashAtMilestone(id) }
         case .leadershipBegan(let epoch): nodes[id]?.activeEpoch = epoch
@@ -82,8 +84,8 @@ extension QuorumCluster {
         }
     }
 
-    private func disksOfVoters(of machine: QuorumMachine) -> [QuorumDisk] {
-        machine.voters.voters.compactMap { voter in
+    private func disks(of voters: VoterSet) -> [QuorumDisk] {
+        voters.voters.compactMap { voter in
             let disk = nodes[voter.id]?.disk
             let isThere = voter.directoryID == .zero || disk?.replica == voter.replica
             return isThere ? disk : lostDisks[voter.replica]
