@@ -1,5 +1,6 @@
 """While a broker is frozen: what piles up for it has a bound, and nothing is forgotten."""
 
+import os
 import signal
 import socket
 import struct
@@ -33,6 +34,12 @@ def insist(connection, api, request) -> dict:
 
     require(f"errors of {api}", set(), ask)
     return answers[-1]
+
+
+def freeze(node):
+    """Returns once all its threads have stopped, which on a busy machine is well after the signal."""
+    node.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WNOWAIT)
 
 
 def checkpoint(node, name):
@@ -97,7 +104,7 @@ class Scene:
 
     def commit_while_leader_is_frozen(self, count):
         producers = [self.begin(f"id-{number}") for number in range(count)]
-        self.leader.process.send_signal(signal.SIGSTOP)
+        freeze(self.leader)
         for producer in producers:
             self.ask("EndTxn", 3, committed=True, **producer)
 
@@ -146,7 +153,7 @@ def lagging(context: Context):
     with context.own_cluster(SETTINGS | brief) as cluster:
         scene = Scene(cluster, partitions=1, replicas=2)
         scene.produce(wire.batch([b"on both"]))
-        scene.other.process.send_signal(signal.SIGSTOP)
+        freeze(scene.other)
         scene.produce(wire.batch([b"on one"]), acks=1)
         line = "are to leave the in-sync replicas of t-0"
         require("the warning", True, lambda: line in scene.leader.log_text())
@@ -168,7 +175,7 @@ def unverified(context: Context):
 
         leader = held.enter_context(wire.Connection(scene.leader.address))
         insist(leader, produce, request("id", 0))
-        scene.coordinator.process.send_signal(signal.SIGSTOP)
+        freeze(scene.coordinator)
         # Nobody has to be asked about so long an id.
         found = errors(produce.ask(leader, request("x" * 40_000, 1)))
         assert found == {"INVALID_PRODUCER_ID_MAPPING"}, f"a long id hears {found}"
@@ -207,7 +214,7 @@ def given_up(context: Context):
             require("all are appended", True, lambda: scene.produce(batch, acks=1) > before + count)
             reset_at_the_end(connection)
 
-        scene.other.process.send_signal(signal.SIGSTOP)
+        freeze(scene.other)
         with wire.Connection(scene.leader.address) as waiting:
             send(waiting, 600_000)
             for give_up in (time_out, hang_up):
@@ -238,7 +245,7 @@ def abandoned(context: Context):
         body = create.encode(request)
 
         for other in others:
-            other.process.send_signal(signal.SIGSTOP)
+            freeze(other)
         for _ in range(200):
             with wire.Connection(node.address) as connection:
                 reset_at_the_end(connection)
@@ -263,7 +270,7 @@ def restart_without_leader(context: Context):
         scene = Scene(cluster, partitions=1, replicas=2)
         first, second = scene.leader, scene.other
         scene.produce(wire.batch([b"x"]))
-        second.process.send_signal(signal.SIGSTOP)
+        freeze(second)
         scene.produce(wire.batch([b"x"]), acks=1)
         first.kill()
         second.process.send_signal(signal.SIGCONT)
