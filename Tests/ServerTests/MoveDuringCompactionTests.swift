@@ -24,9 +24,7 @@ private final class SteppedCleaning: BackgroundWork {
 
 @Suite("A replica moves to another directory during compaction")
 struct MoveDuringCompactionTests {
-    @Test(
-        "tombstones do not begin to expire until it has moved, and then its whole log is compacted again"
-    )
+    @Test("tombstones begin to expire only after it has moved")
     func tombstones() throws {
         let background = SteppedCleaning()
         let fixture = try BrokerFixture(["log.cleaner.enable=false"], background: background)
@@ -41,9 +39,12 @@ struct MoveDuringCompactionTests {
         var tombstone = RecordBatchBuilder()
         tombstone.append(timestamp: PosixClock().wall(), key: Bytes("gone"), value: nil)
         #expect(try client.produce("t", tombstone.build()).errorCode == 0)
-        for number in 0..<20 {
-            #expect(try client.produce("t", batch(["v\(number)"])).errorCode == 0)
+        func fillSegments() throws {
+            for number in 0..<20 {
+                #expect(try client.produce("t", batch(["v\(number)"])).errorCode == 0)
+            }
         }
+        try fillSegments()
         func horizon() throws -> Timestamp? {
             let response = try client.call(fetchRequest("t", from: 0), version: 12)
             guard case .bytes(let bytes)? = response.responses[0].partitions[0].records else {
@@ -70,6 +71,8 @@ struct MoveDuringCompactionTests {
         #expect(try horizon() == nil)
         move()
         try #require(try PosixFileSystem().attributes(target + "/t-0") != nil)
+        // The compacted copy may fit the active segment, which is never cleaned.
+        try fillSegments()
         try background.next()()
         #expect(try horizon() != nil)
     }
