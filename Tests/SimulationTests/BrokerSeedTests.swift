@@ -44,7 +44,7 @@ struct BrokerSeedTests {
             .uncommittedReads, .offsetsOutside:
             nil
         case .skippedSync: (changed, 12)
-        case .unprovenRecovery: (["CRC", "magic"] + changed, 50)
+        case .unprovenRecovery: (["CRC", "magic"] + changed, 16)
         case .damagedLog: (["CRC", "has a gap", "is out of range"] + changed, 3)
         case .forgottenProducers: (["is there twice"], 3)
         case .forgottenStart: (["its start goes back"], 1)
