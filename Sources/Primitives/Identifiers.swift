@@ -105,8 +105,15 @@ public struct TopicPartition: Hashable, Sendable, Comparable, CustomStringConver
         self.topic = topic
         self.partition = partition
     }
+    public static func == (left: Self, right: Self) -> Bool {
+        left.partition == right.partition && left.topic.exact == right.topic.exact
+    }
     public static func < (left: Self, right: Self) -> Bool {
-        (left.topic, left.partition) < (right.topic, right.partition)
+        (left.topic.exact, left.partition) < (right.topic.exact, right.partition)
+    }
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(topic.exact)
+        hasher.combine(partition)
     }
     /// Kafka's directory name for the partition.
     public var description: String { "\(topic)-\(partition)" }
@@ -118,7 +125,7 @@ extension [TopicPartition] {
         var topics: [(topic: String, partitions: [Int32])] = []
         var rest = self[...]
         while let topic = rest.first?.topic {
-            let run = rest.prefix { $0.topic == topic }
+            let run = rest.prefix { $0.topic.exact == topic.exact }
             topics.append((topic, run.map(\.partition.rawValue)))
             rest = rest[run.endIndex...]
         }
