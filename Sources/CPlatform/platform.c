@@ -4,6 +4,7 @@
 #include <link.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -27,6 +28,12 @@ void apus_name_thread(const char *name) { pthread_setname_np(pthread_self(), nam
 // On Linux a priority belongs to a thread, and 0 is the calling one.
 void apus_lower_priority(int steps) {
     setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + steps);
+}
+
+int apus_allowed_processors(void) {
+    cpu_set_t allowed[8]; // 8192 processors, the most that Linux is built for
+    if (sched_getaffinity(0, sizeof allowed, allowed) != 0) return (int)sysconf(_SC_NPROCESSORS_ONLN);
+    return CPU_COUNT_S(sizeof allowed, allowed);
 }
 
 void apus_bound_arenas(int count) { mallopt(M_ARENA_MAX, count); }

@@ -15,7 +15,8 @@ extension String {
 }
 
 extension Unicode.Scalar {
-    fileprivate var isObeyed: Bool {
+    /// Whether a terminal obeys or hides the character instead of showing it.
+    package var isObeyed: Bool {
         // Most names are ASCII, of which the properties need not be looked up.
         if value >= 0x20, value < 0x7f { return false }
         switch properties.generalCategory {

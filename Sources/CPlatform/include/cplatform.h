@@ -31,6 +31,9 @@ void apus_name_thread(const char *name);
 // Makes the calling thread nicer to others, by so many steps.
 void apus_lower_priority(int steps);
 
+// How many processors the calling thread may run on.
+int apus_allowed_processors(void);
+
 // Has malloc keep at most `count` arenas. Each takes 64 MiB of addresses, and keeps what it has freed to
 // itself. Before there are other threads.
 void apus_bound_arenas(int count);

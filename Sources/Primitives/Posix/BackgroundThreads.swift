@@ -23,7 +23,13 @@ public final class BackgroundThreads: BackgroundWork {
     /// As many at a time as there are processors; the jobs of `submit` do not count.
     public func concurrently(_ count: Int, _ body: @Sendable (Int) -> Void) {
         if count == 1 { return body(0) }
-        DispatchQueue.concurrentPerform(iterations: count, execute: body)
+        // Dispatch does not know the control group's CPU quota.
+        let next = Atomic(0)
+        DispatchQueue.concurrentPerform(iterations: min(count, PosixProcess.processorCount)) { _ in
+            while case let number = next.add(1, ordering: .relaxed).oldValue, number < count {
+                body(number)
+            }
+        }
     }
 }
 

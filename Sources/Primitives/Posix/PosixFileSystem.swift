@@ -21,6 +21,7 @@ extension FileError {
 
     public var description: String {
         if code == FileError.shortRead { return "\(path): cannot \(operation): file ends early" }
+        if code == FileError.notText { return "\(path) is not text; save it as UTF-8" }
         return unsafe "\(path): cannot \(operation): \(String(cString: strerror(code)))"
     }
 }
@@ -40,6 +41,21 @@ public struct PosixFileSystem: FileSystem {
         let descriptor = retrying { unsafe Glibc.open(path, flags | O_CLOEXEC, 0o644) }
         guard descriptor >= 0 else { throw .last("open", path) }
         return PosixFile(path: path, openDescriptor: descriptor)
+    }
+
+    public func readToEnd(_ path: String, limit: Int) throws(FileError) -> Bytes {
+        let descriptor = retrying { unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC) }
+        guard descriptor >= 0 else { throw .last("open", path) }
+        defer { close(descriptor) }
+        var content: [UInt8] = []
+        var piece = [UInt8](repeating: 0, count: 4096)
+        while content.count <= limit {
+            let count = retrying { unsafe CInt(read(descriptor, &piece, piece.count)) }
+            guard count >= 0 else { throw .last("read", path) }
+            if count == 0 { return Bytes(content) }
+            content += piece.prefix(Int(count))
+        }
+        throw FileError(operation: "read more than \(limit) bytes", path: path, code: EFBIG)
     }
 
     public func createDirectory(_ path: String) throws(FileError) {

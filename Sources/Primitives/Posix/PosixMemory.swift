@@ -35,39 +35,6 @@ extension PosixProcess {
     }
 }
 
-/// What Linux' control groups allow this process.
-enum ControlGroup {
-    /// The least of the limits on the way from the process' own group to the root.
-    ///
-    /// - Parameter root: where /proc and /sys are.
-    static func memoryLimit(_ files: any FileSystem, root: String = "") -> Int? {
-        guard let groups = files.systemFile(root + "/proc/self/cgroup") else { return nil }
-        return groups.split(separator: "\n").flatMap { line -> [Int] in
-            // number:controllers:path; without controllers it is of version 2.
-            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3 else { return [] }
-            if fields[1].isEmpty {
-                return limits(root + "/sys/fs/cgroup", "memory.max", from: fields[2], files)
-            }
-            guard fields[1].split(separator: ",").contains("memory") else { return [] }
-            return limits(
-                root + "/sys/fs/cgroup/memory", "memory.limit_in_bytes", from: fields[2], files)
-        }.min()
-    }
-
-    private static func limits(
-        _ root: String, _ name: String, from path: Substring, _ files: any FileSystem
-    ) -> [Int] {
-        let steps = path.split(separator: "/")
-        return (0...steps.count).compactMap { depth in
-            let place = ([root] + steps.prefix(depth).map { String($0) } + [name])
-            let text = files.systemFile(place.joined(separator: "/"))
-            // "max" stands for none.
-            return text.flatMap { Int($0.filter { $0 != "\n" }) }
-        }
-    }
-}
-
 extension FileSystem {
     /// The text of a file of the kernel's, which has no size and comes whole in one read; at most 16 KiB
     /// of it. nil where there is none.

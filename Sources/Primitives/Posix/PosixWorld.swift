@@ -48,7 +48,7 @@ public struct StandardErrorLog: LogSink {
     }
 
     public func showProgress(_ line: String) {
-        if isWatched { put(Self.clear + line) }
+        if isWatched { put(Self.clear + line.printable) }
     }
 
     public func write(_ level: LogLevel, _ line: String) {

@@ -52,8 +52,3 @@ extension PosixProcess {
         unsafe setrlimit(resource, &limit)
     }
 }
-
-extension PosixProcess {
-    /// Processors this process may run on; at least 1.
-    public static var processorCount: Int { max(sysconf(CInt(_SC_NPROCESSORS_ONLN)), 1) }
-}

@@ -13,6 +13,8 @@ public struct FileError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     public static let shortRead: CInt = -1
+    /// The code for a file that must be text and is not.
+    package static let notText: CInt = -2
 }
 
 /// How to open a file.
@@ -151,6 +153,8 @@ public protocol FileSystem: Sendable {
     /// Names the time since the machine started: what was written in it is there, synced or not. nil where
     /// nobody knows.
     var machineLife: String? { get }
+    /// Like `readAll`, but also for what has no size, such as a pipe.
+    func readToEnd(_ path: String, limit: Int) throws(FileError) -> Bytes
 }
 
 extension FileSystem {
@@ -164,6 +168,11 @@ extension FileSystem {
 
     /// Where descriptors cost nothing.
     public var descriptorLimit: Int { 1 << 20 }
+
+    /// For file systems without pipes.
+    public func readToEnd(_ path: String, limit: Int) throws(FileError) -> Bytes {
+        try readAll(path, limit: limit)
+    }
 
     public func readAll(_ path: String, limit: Int) throws(FileError) -> Bytes {
         let file = try open(path, .read)

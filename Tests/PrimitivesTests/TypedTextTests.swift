@@ -1,0 +1,59 @@
+import Testing
+
+@testable import ApusPrimitives
+
+@Suite("Text that people type or save") struct TypedTextTests {
+    private static func utf16(_ text: String, isBigEndian: Bool) -> [UInt8] {
+        text.utf16.flatMap { unit -> [UInt8] in
+            let (high, low) = (UInt8(unit >> 8), UInt8(unit & 0xff))
+            return isBigEndian ? [high, low] : [low, high]
+        }
+    }
+
+    @Test(
+        "every encoding, mark and line end gives the same text",
+        arguments: ["", "\u{feff}"], ["\n", "\r\n", "\r"])
+    func sameText(mark: String, end: String) {
+        let saved = "\(mark)a=Grüße \(end)\(end)b=2\(end)"
+        let latin1 = Array(mark.utf8) + saved.utf16.filter { $0 < 256 }.map { UInt8($0) }
+        let forms: [([UInt8], TypedText.Encoding)] = [
+            (Array(saved.utf8), .utf8), (latin1, .latin1),
+            (Self.utf16(saved, isBigEndian: false), .utf16(isBigEndian: false)),
+            (Self.utf16(saved, isBigEndian: true), .utf16(isBigEndian: true)),
+        ]
+        for (bytes, encoding) in forms {
+            let text = TypedText(Bytes(bytes))
+            #expect(text?.encoding == encoding)
+            #expect(text?.string == "a=Grüße \n\nb=2\n")
+            #expect(text?.firstLine == "a=Grüße ")
+            #expect(text?.trimmed == "a=Grüße \n\nb=2")
+        }
+    }
+
+    @Test("joined files lose each of their marks, and a mark inside a line stays")
+    func joined() {
+        let text = TypedText(Bytes("\u{feff}a\r\n\u{feff}b\u{feff}c"))
+        #expect(text?.string == "a\nb\u{feff}c")
+    }
+
+    @Test(
+        "what is not text is refused",
+        arguments: [
+            [0x30, 0x82, 0x00, 0x01], [0xff, 0xfe, 0x61], [0xff, 0xfe, 0x00, 0xd8],
+            [0xff, 0xfe, 0, 0, 0x61, 0, 0, 0],
+        ] as [[UInt8]])
+    func notText(bytes: [UInt8]) { #expect(TypedText(Bytes(bytes)) == nil) }
+
+    @Test("a file without a size is read to its end, up to the limit")
+    func withoutSize() throws {
+        let files = PosixFileSystem()
+        #expect(try files.readText("/proc/self/status", limit: 1 << 20).string.hasPrefix("Name:"))
+        #expect(try files.readText("/dev/null", limit: 0).string == "")
+        let endless = #expect(throws: FileError.self) { try files.readText("/dev/zero", limit: 9) }
+        #expect(endless?.description.hasPrefix("/dev/zero: cannot read more than 9 bytes") == true)
+        let binary = #expect(throws: FileError.self) {
+            try files.readText("/proc/self/cmdline", limit: 1 << 20)
+        }
+        #expect(binary?.description == "/proc/self/cmdline is not text; save it as UTF-8")
+    }
+}
