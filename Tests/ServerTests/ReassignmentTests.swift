@@ -91,21 +91,33 @@ struct ReassignmentTests {
         #expect(kept.count <= outcome.acknowledged.count + 1)
     }
 
-    @Test("what cannot end is taken back, and a broker that was away deletes what others have now")
-    func cancelAndReturn() throws {
-        try cluster.start([1, 2, 3])
-        let client = try cluster.connect(to: 1)
-        try client.createTopic("t")
-        #expect(try reassign("t", to: [1, 3], asked: 1) == 0)
+    /// Creates a topic with one partition on exactly these brokers.
+    private func createTopic(_ topic: String, on replicas: [Int32]) throws {
+        try cluster.connect(to: 1).createTopic(topic)
+        #expect(try reassign(topic, to: replicas, asked: 1) == 0)
         try eventually { try !isUnderWay(asked: 2) }
+        try eventually { try holders(of: topic) == replicas }
+    }
+
+    @Test("a reassignment to a stopped broker can be canceled")
+    func cancel() throws {
+        try cluster.start([1, 2, 3])
+        try createTopic("t", on: [1, 2])
         cluster.stop(3)
         #expect(try reassign("t", to: [3, 2], asked: 2) == 0)
         #expect(try isUnderWay(asked: 1))
         #expect(try reassign("t", to: nil, asked: 1) == 0)
         #expect(
             try reassign("t", to: nil, asked: 1) == ErrorCode.noReassignmentInProgress.rawValue)
-        try eventually { try client.partitions(of: "t")[0].replicaNodes.sorted() == [1, 3] }
-        // Node 3 hears of it when it is back.
+        let client = try cluster.connect(to: 1)
+        try eventually { try client.partitions(of: "t")[0].replicaNodes.sorted() == [1, 2] }
+    }
+
+    @Test("a broker that returns deletes the replica that was moved away while it was stopped")
+    func movedWhileStopped() throws {
+        try cluster.start([1, 2, 3])
+        try createTopic("t", on: [1, 3])
+        cluster.stop(3)
         #expect(try reassign("t", to: [1], asked: 1) == 0)
         #expect(try holders(of: "t").contains(3))
         try cluster.start([3])
