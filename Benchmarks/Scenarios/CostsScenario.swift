@@ -46,10 +46,14 @@ struct CostsScenario: Scenario {
         var figures: [Figure] = []
         for operation in Operation.allCases {
             let totals = try count(operation, Self.blocks, bench)
-            let (without, times) =
-                operation == .transaction
-                ? (try count(operation, 0, bench), Self.blocks * Self.transactionsABlock)
-                : (operation.isEmbedded ? store : broker, Self.blocks * Self.blockSize)
+            let without =
+                switch operation {
+                case .produce, .fetch: broker
+                case .commit, .transaction: try count(operation, 0, bench)
+                case .append, .read, .lend: store
+                }
+            let times =
+                Self.blocks * (operation == .transaction ? Self.transactionsABlock : Self.blockSize)
             for (index, unit) in Self.units.enumerated() {
                 figures.append(
                     Figure(
@@ -112,10 +116,16 @@ struct CostsScenario: Scenario {
         _ = try client.produceFirst(produce)
         var commit = OffsetCommitRequest()
         (commit.groupId, commit.topics) = ("g", [.init("t", partitions: 0..<1, offset: 1)])
-        try client.findCoordinator(of: "g")
-        while KafkaClient.notYet.contains(
-            try client.call(commit, version: KafkaClient.commitVersion).firstError)
-        {}
+        // The number of retries depends on the machine's load, and each is counted. So they are
+        // rare, and left out where they would outweigh a cheap operation's margin.
+        if operation == .commit {
+            try client.findCoordinator(of: "g")
+            while KafkaClient.notYet.contains(
+                try client.call(commit, version: KafkaClient.commitVersion).firstError)
+            {
+                pause(milliseconds: 50)
+            }
+        }
         let frame =
             switch operation {
             case .fetch: KafkaClient.fetchFrame(topic: "t", from: 0, bytes: 1000)
