@@ -112,7 +112,8 @@ internal import Testing
         let address = TestBroker.nobody
         let outcome = await apus("topic", "list", at: address)
         #expect(outcome.code == .unreachable && outcome.code.number == 3)
-        #expect(outcome.errors.hasPrefix("apus: no server answers: cannot connect to \(address)"))
+        #expect(
+            outcome.errors.hasPrefix("apus: no broker is reachable: cannot connect to \(address)"))
         #expect(outcome.output.isEmpty)
     }
 

@@ -120,7 +120,7 @@ struct RestartTests {
                     return
                 }
                 #expect(error.isUnreachable && reasons.count == 1)
-                #expect("\(error)".contains("no server answers any more: cannot connect to"))
+                #expect("\(error)".contains("no broker is reachable any more: cannot connect to"))
                 #expect("\(error)".contains(broker.address))
             }
             #expect(cluster.clock.monotonic().milliseconds(since: start) >= earliestEnd)

@@ -99,10 +99,10 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .noServer(let reasons, wasReached: false):
-            "no server answers: \(reasons.joined(separator: "; ")); "
+            "no broker is reachable: \(reasons.joined(separator: "; ")); "
                 + "is the broker running, and is this its address?"
         case .noServer(let reasons, wasReached: true):
-            "no server answers any more: \(reasons.joined(separator: "; ")); retries timed "
+            "no broker is reachable any more: \(reasons.joined(separator: "; ")); retries timed "
                 + "out: is the broker restarting?"
         case .unreachable(let broker, let address, let reason, wasReached: false):
             "broker \(broker) cannot be reached at \(address), the address it advertises: "
