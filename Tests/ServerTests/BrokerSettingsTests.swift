@@ -125,7 +125,7 @@ struct BrokerSettingsTests {
         #expect(
             supported.sorted() == [
                 "eligible.leader.replicas.version 0-1", "group.version 0-1", "kraft.version 0-1",
-                "metadata.version 7-29", "transaction.version 0-2",
+                "metadata.version 7-30", "transaction.version 0-2",
             ])
         // Kafka's clients before 3.9 take a least version of 0 for a mistake.
         let old = try client.call(request, version: 3)

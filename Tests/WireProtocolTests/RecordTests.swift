@@ -82,6 +82,14 @@ internal import Testing
         #expect(throws: DecodeError.self) { try GroupRecord(key: Bytes([0]), value: nil) }
     }
 
+    @Test("the records of share and streams groups are skipped, whatever their values hold")
+    func otherGroups() throws {
+        for type: UInt8 in Array(9...15) + Array(17...23) {
+            let key = Bytes([0, type, 0, 1, 0x67])
+            #expect(try GroupRecord(key: key, value: Bytes([0, 0, 0xff])) == nil)
+        }
+    }
+
     @Test("what a consumer tells its group stands after its version")
     func subscription() throws {
         var subscription = ConsumerProtocolSubscription()

@@ -175,7 +175,7 @@ extension ControllerMachine {
             throw Refusal(.invalidRegistration, "The broker has no listener.")
         }
         if image.metadataVersion.recordsDirectories { try checkDirectories(of: request) }
-        for feature in image.features.keys {
+        for feature in image.features.keys where !MetadataImage.ignoredFeatures.contains(feature) {
             guard let level = image.features[feature] else { continue }
             let offered = request.features.first { $0.name == feature }
             // A feature the broker does not name, it does not have.

@@ -28,11 +28,23 @@ extension ControllerMachine {
             let change =
                 response.isFenced
                 ? try fenceBroker(id, epoch: epoch) : try unfenceBroker(id, epoch: epoch)
-            return Decision(response, records: losses + change.records, isAtomic: false)
+            let cordons = cordoning(request.cordonedLogDirs, of: broker)
+            return Decision(response, records: losses + cordons + change.records, isAtomic: false)
         } catch {
             response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
             return Decision(response)
         }
+    }
+
+    /// Records the log directories that a broker reports as cordoned, if they have changed.
+    private func cordoning(_ reported: [UUID128]?, of broker: BrokerImage) -> [MetadataRecord] {
+        guard let reported, image.metadataVersion >= .withCordons else { return [] }
+        let cordoned = broker.directories.filter(reported.contains)
+        if cordoned == broker.cordonedDirectories { return [] }
+        var record = BrokerRegistrationChangeRecord()
+        (record.brokerId, record.brokerEpoch) = (broker.id.rawValue, broker.epoch.rawValue)
+        record.cordonedLogDirs = cordoned
+        return [.brokerRegistrationChange(record)]
     }
 
     /// The broker cannot use log directories any more that it registered: its replicas there lead nothing,

@@ -4,9 +4,13 @@ extension MetadataImage {
     /// The directories that get no new replicas (KIP-1066), separated by commas; `*` for all.
     private static let cordonedSetting = "cordoned.log.dirs"
 
-    /// Whether a broker gets no new replicas: all of its log directories are cordoned, by settings that the cluster
-    /// keeps. Paths in a broker's own file are known to that broker only.
+    /// Whether a broker gets no new replicas: all of its log directories are cordoned.
+    ///
+    /// Kafka's brokers report that in their heartbeats. For the others, the dynamic settings decide.
     func isCordoned(_ broker: BrokerImage) -> Bool {
+        if let reported = broker.cordonedDirectories, !broker.directories.isEmpty {
+            return broker.directories.allSatisfy(reported.contains)
+        }
         let own = configuration(of: ConfigResource(.broker, "\(broker.id)"))
         let setting =
             own[Self.cordonedSetting] ?? configuration(of: .clusterDefault)[Self.cordonedSetting]

@@ -17,7 +17,8 @@ extension MetadataImage {
                     name: $0.name, minimum: $0.minSupportedVersion, maximum: $0.maxSupportedVersion)
             },
             rack: record.rack, isFenced: record.fenced,
-            isInControlledShutdown: record.inControlledShutdown, directories: record.logDirs)
+            isInControlledShutdown: record.inControlledShutdown, directories: record.logDirs,
+            cordonedDirectories: record.cordonedLogDirs)
     }
 
     mutating func apply(_ record: UnregisterBrokerRecord) throws(InvalidRecord) {
@@ -43,6 +44,7 @@ extension MetadataImage {
             if let fenced { broker.isFenced = fenced }
             if record.inControlledShutdown == 1 { broker.isInControlledShutdown = true }
             if !record.logDirs.isEmpty { broker.directories = record.logDirs }
+            if let cordoned = record.cordonedLogDirs { broker.cordonedDirectories = cordoned }
         }
     }
 

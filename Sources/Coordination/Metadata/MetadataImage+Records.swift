@@ -88,6 +88,7 @@ extension BrokerImage {
             return feature
         }
         if withDirectories { record.logDirs = directories }
+        record.cordonedLogDirs = cordonedDirectories
         return record
     }
 }

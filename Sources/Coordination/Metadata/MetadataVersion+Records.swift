@@ -10,9 +10,11 @@ extension MetadataVersion {
     static let withDirectories = MetadataVersion(rawValue: 17)
     /// 4.0-IV1: partitions have eligible leader replicas (KIP-966).
     static let withEligibleLeaders = MetadataVersion(rawValue: 23)
+    /// 4.3-IV0: registrations name cordoned log directories (KIP-1066).
+    static let withCordons = MetadataVersion(rawValue: 30)
 
     /// The levels that brought new records, or new versions of some: below them, what these say is lost.
-    private static let ofNewRecords: [Int16] = [8, 11, 13, 14, 15, 17, 23]
+    private static let ofNewRecords: [Int16] = [8, 11, 13, 14, 15, 17, 23, 30]
 
     /// Whether controllers register.
     package var hasControllers: Bool { self >= .withControllers }
@@ -32,11 +34,13 @@ extension MetadataVersion {
     /// The version in which nodes at this level write `record`.
     func version(of record: MetadataRecord) -> Int16 {
         switch record {
+        case .registerBroker where self >= .withCordons: 4
         case .registerBroker:
             if recordsDirectories { 3 } else { self >= .withMigration ? 2 : 1 }
         case .partition, .partitionChange:
             if self >= .withEligibleLeaders { 2 } else { recordsDirectories ? 1 : 0 }
         // As low as its content allows, so that older nodes read what concerns them.
+        case .brokerRegistrationChange(let change) where change.cordonedLogDirs != nil: 3
         case .brokerRegistrationChange(let change):
             if !change.logDirs.isEmpty { 2 } else { change.inControlledShutdown == 0 ? 0 : 1 }
         default: 0

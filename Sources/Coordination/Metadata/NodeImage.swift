@@ -45,6 +45,8 @@ package struct BrokerImage: Equatable, Sendable {
     package internal(set) var isInControlledShutdown: Bool
     /// The log directories that are online; empty for a broker that names none.
     package internal(set) var directories: [UUID128]
+    /// The log directories that get no new replicas (KIP-1066); nil unless the broker has reported them.
+    package internal(set) var cordonedDirectories: [UUID128]?
 
     /// Whether it may lead partitions and join in-sync sets.
     package var isActive: Bool { !isFenced && !isInControlledShutdown }

@@ -65,7 +65,8 @@ extension InitialFeatures {
             .load(.founding, from: path, clusterID: "")
         others = []
         credentials = snapshot.image.scramCredentials
-        for name in snapshot.image.features.keys {
+        for name in snapshot.image.features.keys
+        where !MetadataImage.ignoredFeatures.contains(name) {
             if let problem = set(name, to: snapshot.image.features[name] ?? 0) {
                 throw SnapshotError("\(path): \(problem)")
             }

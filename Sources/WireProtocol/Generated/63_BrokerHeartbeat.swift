@@ -8,7 +8,7 @@ package import ApusPrimitives
 package struct BrokerHeartbeatRequest: RequestMessage {
     package typealias Response = BrokerHeartbeatResponse
     package static var apiKey: APIKey { .brokerHeartbeat }
-    package static var versions: ClosedRange<Int16> { 0...1 }
+    package static var versions: ClosedRange<Int16> { 0...2 }
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var brokerId: Int32 = 0
@@ -17,6 +17,8 @@ package struct BrokerHeartbeatRequest: RequestMessage {
     package var wantFence: Bool = false
     package var wantShutDown: Bool = false
     package var offlineLogDirs: [UUID128] = []
+    /// Null if the broker does not report them.
+    package var cordonedLogDirs: [UUID128]?
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -32,6 +34,8 @@ package struct BrokerHeartbeatRequest: RequestMessage {
         while try tags.advance(&reader) {
             switch tags.tag {
             case 0 where version >= 1: offlineLogDirs = try reader.readUUIDs(compact: true)
+            case 1 where version >= 2: cordonedLogDirs = try reader.readUUIDs(
+                nullable: true, compact: true)
             default: unknownTaggedFields.append(try tags.unknown(&reader))
             }
         }
@@ -49,6 +53,11 @@ package struct BrokerHeartbeatRequest: RequestMessage {
             field.write(ids: offlineLogDirs, compact: true)
             tags.add(0, field.finish())
         }
+        if version >= 2, cordonedLogDirs != nil {
+            var field = ByteWriter(capacity: 64)
+            field.write(ids: cordonedLogDirs, nullable: true, compact: true)
+            tags.add(1, field.finish())
+        }
         tags.finish(into: &writer)
     }
 }
@@ -56,7 +65,7 @@ package struct BrokerHeartbeatRequest: RequestMessage {
 /// Keeps a broker's registration alive and says what it wants (unfence, shut down).
 package struct BrokerHeartbeatResponse: ResponseMessage {
     package static var apiKey: APIKey { .brokerHeartbeat }
-    package static var versions: ClosedRange<Int16> { 0...1 }
+    package static var versions: ClosedRange<Int16> { 0...2 }
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var throttleTimeMs: Int32 = 0

@@ -7,7 +7,7 @@ import Testing
 @testable import ApusServer
 
 @Suite(
-    "Directories of a cluster of Kafka 4.0 open here",
+    "Directories that Kafka 4 wrote open here",
     .enabled(
         if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
 struct KafkaDirectoryTests {
@@ -24,6 +24,22 @@ struct KafkaDirectoryTests {
         let partition = try #require(answer.topics.first?.partitions.first)
         // It had followed epoch 9, and nobody is there to elect it.
         #expect(partition.leaderEpoch >= 9 && partition.highWatermark == -1)
+    }
+
+    @Test("a node of Kafka 4.3 with its default features goes on with its records and groups")
+    func node() throws {
+        let fixture = try BrokerFixture()
+        try fixture.restart(with: ["log.retention.ms=-1", "offsets.retention.minutes=2147483647"]) {
+            removeTree($0)
+            try copyTree(KafkaRecording.directory + "/../kafka-4.3/data", to: $0)
+        }
+        #expect(try fixture.connect().produce("orders", batch(["new"])).baseOffset == 20)
+        // The second start reads what the first has added to the metadata log.
+        try fixture.restart()
+        #expect(try fixture.connect().values("orders", from: 0).count == 21)
+        #expect(try GroupClient(fixture, group: "billing").committed(topic: "orders") == 5)
+        #expect(try GroupClient(fixture, group: "audit").committed(topic: "orders") == 10)
+        #expect(!fixture.log.all.contains { $0.hasPrefix("error") }, "\(fixture.log.all)")
     }
 
     @Test("a broker's directories are its own, with all their logs")

@@ -7,7 +7,7 @@ package import ApusPrimitives
 /// A broker's registration; its offset in the log is the broker epoch.
 package struct RegisterBrokerRecord: MetadataRecordBody {
     package static var recordType: Int16 { 0 }
-    package static var versions: ClosedRange<Int16> { 0...3 }
+    package static var versions: ClosedRange<Int16> { 0...4 }
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var brokerId: Int32 = 0
@@ -20,6 +20,8 @@ package struct RegisterBrokerRecord: MetadataRecordBody {
     package var fenced: Bool = true
     package var inControlledShutdown: Bool = false
     package var logDirs: [UUID128] = []
+    /// Null until the broker has reported them.
+    package var cordonedLogDirs: [UUID128]?
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -43,6 +45,8 @@ package struct RegisterBrokerRecord: MetadataRecordBody {
         while try tags.advance(&reader) {
             switch tags.tag {
             case 0 where version >= 3: logDirs = try reader.readUUIDs(compact: true)
+            case 1 where version >= 4: cordonedLogDirs = try reader.readUUIDs(
+                nullable: true, compact: true)
             default: unknownTaggedFields.append(try tags.unknown(&reader))
             }
         }
@@ -67,6 +71,11 @@ package struct RegisterBrokerRecord: MetadataRecordBody {
             var field = ByteWriter(capacity: 64)
             field.write(ids: logDirs, compact: true)
             tags.add(0, field.finish())
+        }
+        if version >= 4, cordonedLogDirs != nil {
+            var field = ByteWriter(capacity: 64)
+            field.write(ids: cordonedLogDirs, nullable: true, compact: true)
+            tags.add(1, field.finish())
         }
         tags.finish(into: &writer)
     }

@@ -7,7 +7,7 @@ package import ApusPrimitives
 /// A registered broker was fenced, unfenced, began its shutdown, or changed its log directories.
 package struct BrokerRegistrationChangeRecord: MetadataRecordBody {
     package static var recordType: Int16 { 17 }
-    package static var versions: ClosedRange<Int16> { 0...2 }
+    package static var versions: ClosedRange<Int16> { 0...3 }
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var brokerId: Int32 = 0
@@ -15,6 +15,8 @@ package struct BrokerRegistrationChangeRecord: MetadataRecordBody {
     package var fenced: Int8 = 0
     package var inControlledShutdown: Int8 = 0
     package var logDirs: [UUID128] = []
+    /// Null for no change.
+    package var cordonedLogDirs: [UUID128]?
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -29,6 +31,8 @@ package struct BrokerRegistrationChangeRecord: MetadataRecordBody {
             case 0: fenced = try reader.readInt8()
             case 1 where version >= 1: inControlledShutdown = try reader.readInt8()
             case 2 where version >= 2: logDirs = try reader.readUUIDs(compact: true)
+            case 3 where version >= 3: cordonedLogDirs = try reader.readUUIDs(
+                nullable: true, compact: true)
             default: unknownTaggedFields.append(try tags.unknown(&reader))
             }
         }
@@ -52,6 +56,11 @@ package struct BrokerRegistrationChangeRecord: MetadataRecordBody {
             var field = ByteWriter(capacity: 64)
             field.write(ids: logDirs, compact: true)
             tags.add(2, field.finish())
+        }
+        if version >= 3, cordonedLogDirs != nil {
+            var field = ByteWriter(capacity: 64)
+            field.write(ids: cordonedLogDirs, nullable: true, compact: true)
+            tags.add(3, field.finish())
         }
         tags.finish(into: &writer)
     }
