@@ -31,7 +31,8 @@ struct ClusterTests {
             ("a:1", [("a", 1)]), ("a", [("a", 9092)]), ("a:1,b:2", [("a", 1), ("b", 2)]),
             ("[::1]:7", [("::1", 7)]), ("[::1]", [("::1", 9092)]),
             ("", nil), (":1", nil), ("a:", nil), ("a:0", nil), ("a:65536", nil), ("a:b", nil),
-            ("a,,b", nil), ("[]:1", nil), ("[::1]x", nil), ("PLAINTEXT://a:1", nil), ("a b", nil),
+            ("a,,b", nil), ("[]:1", nil), ("[::1]x", nil), ("a b", nil), ("A://a:1/b", nil),
+            ("PLAINTEXT://a:1,\t SASL_SSL://[::1]:2 ", [("a", 1), ("::1", 2)]), ("A://", nil),
         ] as [(String, [(String, UInt16)]?)])
     func bootstrap(text: String, endpoints: [(String, UInt16)]?) {
         let expected = endpoints?.map { Endpoint(host: $0.0, port: $0.1) }

@@ -20,15 +20,22 @@ package struct BootstrapServers: Sendable, Equatable {
     }
 
     /// nil where the text is not a list of addresses. The port may be left out; IPv6 addresses stand
-    /// in brackets.
+    /// in brackets. As in Kafka, blanks around an address and a `NAME://` before it are ignored.
     package init?(_ text: String) {
         let entries = text.split(separator: ",", omittingEmptySubsequences: false)
         var endpoints: [Endpoint] = []
         for entry in entries {
-            guard let endpoint = Self.endpoint(entry) else { return nil }
+            guard let endpoint = Self.endpoint(Self.address(in: entry)) else { return nil }
             endpoints.append(endpoint)
         }
         self.endpoints = endpoints
+    }
+
+    private static func address(in entry: Substring) -> Substring {
+        var text = entry.drop(while: \.isWhitespace)
+        while text.last?.isWhitespace == true { text.removeLast() }
+        let rest = text.drop { $0.isLetter || $0.isNumber || "-%._".contains($0) }
+        return rest.hasPrefix("://") ? rest.dropFirst(3) : text
     }
 
     private static func endpoint(_ text: Substring) -> Endpoint? {
@@ -45,7 +52,6 @@ package struct BootstrapServers: Sendable, Equatable {
 
     /// - Parameter rest: a colon and the port, or nothing.
     private static func endpoint(host: Substring, rest: Substring) -> Endpoint? {
-        // A slash is the rest of a URL, as in PLAINTEXT://host.
         guard !host.isEmpty, !host.contains(where: { $0 == "/" || $0 == " " }) else { return nil }
         if rest.isEmpty { return Endpoint(host: String(host), port: defaultPort) }
         guard rest.hasPrefix(":"), let port = UInt16(rest.dropFirst()), port > 0 else { return nil }

@@ -36,9 +36,6 @@ private struct ClientSettings {
             "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.endpoint.identification.algorithm",
             "sasl.jaas.config", "sasl.username", "sasl.password",
             "sasl.oauthbearer.token.endpoint.url",
-            // These choose Java's classes, and have no effect here.
-            "ssl.truststore.type", "ssl.keystore.type", "ssl.protocol",
-            "sasl.login.callback.handler.class",
         ]
 
     private var values: [String: String] = [:]
@@ -46,9 +43,17 @@ private struct ClientSettings {
 
     init(_ given: [String: String], _ files: any FileSystem) throws {
         self.files = files
+        let providers = ConfigProviders(given[ConfigProviders.setting])
         for (name, value) in given.sorted(by: { $0.key < $1.key }) {
+            if !Self.securityNames.contains(name), IgnoredSettings.names.contains(name) {
+                guard let problem = IgnoredSettings.problem(with: value, of: name) else { continue }
+                throw ClientError.invalid(problem)
+            }
+            if Self.isAboutSecurity(name), let problem = providers.problem(with: value, of: name) {
+                throw ClientError.invalid(problem)
+            }
             if Self.isAboutSecurity(name), !Self.securityNames.contains(name) {
-                let meant = NearestName.find(name, among: Self.securityNames)
+                let meant = NearestName.find(name, among: Self.securityNames + IgnoredSettings.names)
                 throw ClientError.invalid(
                     "\(name) is not supported; "
                         + (meant.map { "did you mean \($0)?" } ?? "leave it out"))
@@ -88,7 +93,7 @@ private struct ClientSettings {
         {
             return kind
         }
-        guard !values.keys.contains(where: Self.isAboutSecurity) else {
+        guard !values.contains(where: { Self.isAboutSecurity($0.key) && !$0.value.isEmpty }) else {
             throw ClientError.invalid(
                 "it has TLS or SASL settings; set security.protocol, for example to SASL_SSL")
         }

@@ -27,6 +27,35 @@ struct ClientFile {
         }
     }
 
+    /// Refuses a file that seems to say where the cluster is, and does not: the command would go to
+    /// another cluster.
+    func checkAddress() throws(UsageError) {
+        guard servers == nil else { return }
+        for name in settings.keys.sorted() {
+            if name == "bootstrap.controllers", settings[name] != "" {
+                throw UsageError(
+                    reason: "\(path): \(name) is not supported; name brokers in bootstrap.servers")
+            }
+            if NearestName.find(name.lowercased(), among: ["bootstrap.servers"]) != nil {
+                throw UsageError(
+                    reason: "\(path): no setting is called \(name); did you mean bootstrap.servers?")
+            }
+        }
+    }
+
+    /// Warns of settings that would change what a command reads or writes, and are ignored.
+    ///
+    /// - Parameter replacements: by setting, the option that does the same; nil if there is none.
+    func warn(
+        of replacements: KeyValuePairs<String, String?>, unlessIn options: Options, _ shell: Shell
+    ) {
+        for (name, option) in replacements where settings[name]?.isEmpty == false {
+            if let option, options.has(option) { continue }
+            let advice = option.map { "; use \($0)" } ?? ""
+            shell.errors.write("apus: \(path.printable): \(name) has no effect\(advice)\n")
+        }
+    }
+
     func configuration(_ servers: BootstrapServers, timeout: Int64?) throws(UsageError)
         -> ClusterConfiguration
     {
@@ -51,11 +80,8 @@ extension BootstrapServers {
             throw UsageError(reason: "\(origin) \(text): did you mean localhost:\(text)?")
         }
         guard let servers = BootstrapServers(text) else {
-            let scheme = text.prefix { $0 != ":" } + "://"
-            let advice =
-                text.hasPrefix(scheme)
-                ? "; leave out \(scheme)" : ", or several separated by commas"
-            throw UsageError(reason: "\(origin) \(text): HOST:PORT expected\(advice)")
+            throw UsageError(
+                reason: "\(origin) \(text): HOST:PORT expected, or several separated by commas")
         }
         self = servers
     }

@@ -7,6 +7,9 @@ protocol ClusterCommand {
     static var help: String { get }
     /// What it knows beyond `ClusterOptions`.
     static var options: [Option] { get }
+    /// The settings of a client file that would change what Kafka's tool does, each with the option that
+    /// replaces it.
+    static var ignoredSettings: KeyValuePairs<String, String?> { get }
     init(_ options: Options) throws(UsageError)
     /// Does it. Throws what keeps all of it from being done; what concerns a part is said, and
     /// shows in the code.
@@ -55,7 +58,8 @@ struct ClusterRun {
                 return .success
             }
             let command = try type.init(options)
-            return try await Cluster.with(ClusterOptions.configuration(options, shell)) { cluster in
+            let configuration = try ClusterOptions.configuration(options, shell, for: type)
+            return try await Cluster.with(configuration) { cluster in
                 var code = try await run(command, options, cluster)
                 while options.has("--watch") {
                     shell.output.flush()

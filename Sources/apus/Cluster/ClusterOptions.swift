@@ -34,9 +34,9 @@ enum ClusterOptions {
         """
 
     /// Where the cluster is and how to log in, from the command line, the environment and the profile.
-    static func configuration(_ options: Options, _ shell: Shell) throws(UsageError)
-        -> ClusterConfiguration
-    {
+    static func configuration(
+        _ options: Options, _ shell: Shell, for command: any ClusterCommand.Type
+    ) throws(UsageError) -> ClusterConfiguration {
         var file = try ClientFile(options.text("--command-config"), shell)
         var servers = try options.servers("--bootstrap-server") ?? file.servers
         if servers == nil, let text = shell.bootstrapServers {
@@ -50,6 +50,8 @@ enum ClusterOptions {
             // The profile's password is not sent to another cluster than its own.
             if own.includes(servers ?? own) { file = profile }
         }
+        if !options.has("--bootstrap-server") { try file.checkAddress() }
+        file.warn(of: command.ignoredSettings, unlessIn: options, shell)
         return try file.configuration(
             servers ?? file.servers ?? .local, timeout: options.timeSpan("--timeout"))
     }

@@ -1,0 +1,18 @@
+extension ClusterCommand {
+    static var ignoredSettings: KeyValuePairs<String, String?> { [:] }
+}
+
+extension ConsumeCommand {
+    static var ignoredSettings: KeyValuePairs<String, String?> {
+        ["group.id": "--group", "isolation.level": "--committed", "interceptor.classes": nil]
+    }
+}
+
+extension ProduceCommand {
+    static var ignoredSettings: KeyValuePairs<String, String?> {
+        [
+            "acks": "--acks", "compression.type": "--compression",
+            "partitioner.class": "--partition", "interceptor.classes": nil, "transactional.id": nil,
+        ]
+    }
+}
