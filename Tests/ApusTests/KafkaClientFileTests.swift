@@ -52,7 +52,8 @@ struct KafkaClientFileTests {
         let consumed = await desk.run("consume orders --max 1 --from-beginning -F \(file)")
         #expect(consumed.errors.contains("isolation.level has no effect; use --committed"))
         #expect(consumed.lines == ["one"])
-        let committed = await desk.run("consume orders --max 1 --from-beginning --committed -F \(file)")
+        let committed = await desk.run(
+            "consume orders --max 1 --from-beginning --committed -F \(file)")
         #expect(!committed.errors.contains("no effect"))
         #expect(await !desk.run("topic list -F \(file)").errors.contains("no effect"))
     }

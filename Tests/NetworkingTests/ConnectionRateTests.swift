@@ -18,6 +18,22 @@ import Testing
         return client
     }
 
+    @Test("a listener's own limits hold for it alone, even if it is exempt from the totals")
+    func perListener() {
+        limits.change(listeners: [
+            "few": .init(maximum: 1, rate: nil), "slow": .init(maximum: nil, rate: 2),
+        ])
+        let now = clock.monotonic()
+        func admits(_ listener: String) -> Bool {
+            limits.acquire("a", on: listener, at: now, beyondTotal: true) == nil
+        }
+        #expect(["few", "few", "slow", "slow"].map(admits) == [true, false, true, true])
+        #expect(limits.acceptDelay(on: "slow", at: now, beyondTotal: true) == 500)
+        #expect(limits.acceptDelay(on: "few", at: now, beyondTotal: false) == nil)
+        limits.release("a", on: "few")
+        #expect(admits("few"))
+    }
+
     @Test("each address has its own rate, or the default")
     func perAddress() {
         limits.change(rates: ConnectionRates(perAddress: 4, overrides: ["more": 7, "none": 0]))

@@ -59,11 +59,23 @@ struct BrokerSettingsTests {
         #expect(try fixture.connect().isClosedByPeer())
     }
 
+    @Test("a listener's own limit of connections is read at the start, and can be changed")
+    func listenerConnections() throws {
+        let name = "listener.name.plaintext.max.connections"
+        let fixture = try BrokerFixture(["\(name)=1"])
+        let client = try fixture.connect()
+        #expect(try described(name, client)?.value == "1")
+        #expect(try fixture.connect().isClosedByPeer())
+        #expect(try alter(client, [(name, "100")]).code == .noError)
+        #expect(try described(name, fixture.connect())?.value == "100")
+    }
+
     @Test(
         "what Kafka changes and is without effect here is taken, with the same word as at the start",
         arguments: [
             "num.io.threads", "num.replica.fetchers", "background.threads",
             "num.recovery.threads.per.data.dir", "metric.reporters",
+            "listener.name.plaintext.num.network.threads",
         ])
     func withoutEffect(name: String) throws {
         let fixture = try BrokerFixture()

@@ -6,6 +6,7 @@ import Testing
 @Suite("Settings of single groups, over the wire")
 struct GroupSettingsTests {
     private let session = "consumer.session.timeout.ms"
+    private let assignment = "consumer.assignment.interval.ms=1000 5"
     private let interval = "consumer.heartbeat.interval.ms"
 
     /// - Returns: the error code and what it says.
@@ -38,9 +39,9 @@ struct GroupSettingsTests {
     func description() throws {
         let fixture = try BrokerFixture(["group.consumer.heartbeat.interval.ms=6000"])
         var client = try fixture.connect()
-        #expect(try settings(client) == ["\(interval)=6000 4", "\(session)=45000 5"])
+        #expect(try settings(client) == [assignment, "\(interval)=6000 4", "\(session)=45000 5"])
         #expect(try set([(session, "50000")], client).code == .noError)
-        let after = ["\(interval)=6000 4", "\(session)=50000 8"]
+        let after = [assignment, "\(interval)=6000 4", "\(session)=50000 8"]
         #expect(try settings(client) == after)
         #expect(try settings(of: "other", client).last == "\(session)=45000 5")
         let entry = try #require(try describe("g", client).configs.last)
@@ -68,7 +69,7 @@ struct GroupSettingsTests {
         var request = AlterConfigsRequest()
         request.resources = [resource]
         #expect(try client.call(request).responses.map(\.errorCode) == [0])
-        #expect(try settings(client) == ["\(interval)=7000 8", "\(session)=45000 5"])
+        #expect(try settings(client) == [assignment, "\(interval)=7000 8", "\(session)=45000 5"])
     }
 
     @Test(
@@ -81,6 +82,7 @@ struct GroupSettingsTests {
             ("consumer.heartbeat.interval.ms", "soon", "is not a whole number"),
             ("consumer.heartbeat.interval.ms", "0", "at least 1"),
             ("consumer.heartbeat.interval", "6000", "did you mean consumer.heartbeat.interval.ms"),
+            ("consumer.assignment.interval.ms", "15001", "max.assignment.interval.ms"),
             ("share.session.timeout.ms", "45000", "share groups"),
             ("streams.num.standby.replicas", "1", "streams groups"),
             ("retention.ms", "1", "is not a group setting"),
@@ -91,7 +93,7 @@ struct GroupSettingsTests {
         let answer = try set([(name, value)], client)
         #expect(answer.code == .invalidConfig)
         #expect(answer.message?.contains(reason) == true, "\(answer.message ?? "no sentence")")
-        #expect(try settings(client) == ["\(interval)=5000 5", "\(session)=45000 5"])
+        #expect(try settings(client) == [assignment, "\(interval)=5000 5", "\(session)=45000 5"])
     }
 
     @Test("a session that cannot hold a heartbeat is refused, also where the other is the broker's")

@@ -101,6 +101,16 @@ import Testing
         try eventually { (try? client.call(DescribeClusterRequest())) == nil }
     }
 
+    @Test("a mechanism may have a lifetime of its own")
+    func lifetimeOfMechanism() throws {
+        let fixture = try SecureFixture([
+            "connections.max.reauth.ms=7200000",
+            "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=3600000",
+        ])
+        let login = PlainLogin(user: "alice", password: Secret("hers"))
+        #expect(try fixture.connect().login(login).sessionLifetimeMs == 3_600_000)
+    }
+
     @Test("before the login requests are short, and nobody asks without end")
     func strangers() throws {
         let fixture = try SecureFixture()

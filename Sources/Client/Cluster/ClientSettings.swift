@@ -53,7 +53,8 @@ private struct ClientSettings {
                 throw ClientError.invalid(problem)
             }
             if Self.isAboutSecurity(name), !Self.securityNames.contains(name) {
-                let meant = NearestName.find(name, among: Self.securityNames + IgnoredSettings.names)
+                let meant = NearestName.find(
+                    name, among: Self.securityNames + IgnoredSettings.names)
                 throw ClientError.invalid(
                     "\(name) is not supported; "
                         + (meant.map { "did you mean \($0)?" } ?? "leave it out"))

@@ -260,7 +260,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         // It says good-bye on the descriptor.
         tls = nil
         System.close(descriptor)
-        limits?.release(peerAddress)
+        limits?.release(peerAddress, on: listenerName)
         // Not at once: the caller may be the handler, in the middle of a frame.
         home.execute {
             let handler = self.handler

@@ -157,7 +157,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     func ready(_ readiness: Readiness) {
         guard case .accepting(let registration) = state else { return }
         for _ in 0..<Self.acceptsATurn {
-            if !isUnlimited, let delay = limits.acceptDelay(at: home.now) {
+            if let delay = limits.acceptDelay(on: name, at: home.now, beyondTotal: isUnlimited) {
                 return pause(registration, milliseconds: delay)
             }
             var peer = SocketAddress()
@@ -176,7 +176,8 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
 
     /// Passes a connection on, or closes it where the limits are reached.
     private func admit(_ socket: CInt, _ peer: Endpoint) {
-        if let refusal = limits.acquire(peer.host, at: home.now, beyondTotal: isUnlimited) {
+        if let refusal = limits.acquire(peer.host, on: name, at: home.now, beyondTotal: isUnlimited)
+        {
             home.peerLog.write(
                 .warn, at: home.now, "refused the connection of \(peer) to \(name): \(refusal)")
             if case .rate(_, _, let delay) = refusal, held.count < Self.heldLimit {

@@ -213,7 +213,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
                 }
                 reply(Answer(success: answer))
             case .success(let user, let answer, let validity):
-                let lifetime = [validity, rules.lifetime].compactMap { $0 }.min()
+                let lifetime = [validity, rules.lifetimes[mechanism]].compactMap { $0 }.min()
                 try enter(Principal(user: user), mechanism, for: lifetime, on: connection)
                 reply(Answer(success: answer, lifetime: lifetime ?? 0))
             }

@@ -39,8 +39,9 @@ final class LoginRules: Sendable {
     let mechanisms: [String]
     /// Of PLAIN.
     let users: LoginModule?
-    /// How long a login is good for, in milliseconds; nil for as long as the connection lives.
-    let lifetime: Int64?
+    /// How long a login is good for, in milliseconds, by mechanism. Without an entry it lasts as long
+    /// as the connection.
+    let lifetimes: [String: Int64]
     /// How long a refusal is held back, so that guessing takes its time.
     let refusalDelay: Int64
     /// Of OAUTHBEARER.
@@ -61,7 +62,10 @@ final class LoginRules: Sendable {
         users = values.text("sasl.jaas.config", of: listener, for: "PLAIN").flatMap {
             try? LoginModule($0)
         }
-        lifetime = Int64(text("connections.max.reauth.ms")).flatMap { $0 > 0 ? $0 : nil }
+        lifetimes = mechanisms.reduce(into: [:]) { lifetimes, mechanism in
+            let text = values.text("connections.max.reauth.ms", of: listener, for: mechanism)
+            lifetimes[mechanism] = Int64(text ?? "").flatMap { $0 > 0 ? $0 : nil }
+        }
         refusalDelay = values.int64("connection.failed.authentication.delay.ms")
         issuer =
             mechanisms.contains("OAUTHBEARER")

@@ -38,7 +38,8 @@ struct ClientFile {
             }
             if NearestName.find(name.lowercased(), among: ["bootstrap.servers"]) != nil {
                 throw UsageError(
-                    reason: "\(path): no setting is called \(name); did you mean bootstrap.servers?")
+                    reason: "\(path): no setting is called \(name); did you mean bootstrap.servers?"
+                )
             }
         }
     }

@@ -38,6 +38,15 @@ struct ConsumerOwnSettingsTests {
         #expect(try ours.heartbeat(world).heartbeatIntervalMs == 5_000)
     }
 
+    @Test("a group's own assignment interval counts over the node's, even if it is 0")
+    func assignmentInterval() throws {
+        let world = try ConsumerScenario { $0.consumer.assignmentInterval = 1_000 }
+        try set("consumer.assignment.interval.ms", "0", world)
+        var (first, second) = (world.consumer("a"), world.consumer("b"))
+        #expect(try first.heartbeat(world).memberEpoch == 1)
+        #expect(try second.heartbeat(world).memberEpoch == 2)
+    }
+
     @Test("a shorter session holds from a member's next heartbeat on, not before")
     func shorterSession() throws {
         let world = try ConsumerScenario()

@@ -50,13 +50,13 @@ extension ConfigurationKey {
         .init(
             "group.consumer.assignors", .list,
             default: ServerAssignor.allCases.map(\.rawValue).joined(separator: ","),
-            limit: .elements(ServerAssignor.allCases.map(\.rawValue)), .medium,
+            limit: .elements(ServerAssignor.allCases.flatMap(\.names)), .medium,
             """
             The assignors that consumer protocol groups may choose from. The first is the default.
             """),
         .init(
             "group.consumer.migration.policy", .string, default: "bidirectional",
-            limit: .oneOf(ConsumerGroupSettings.MigrationPolicy.allCases.map(\.rawValue)),
+            limit: .oneOfAnyCase(ConsumerGroupSettings.MigrationPolicy.allCases.map(\.rawValue)),
             .medium,
             """
             Whether a non-empty group may convert from the classic to the consumer protocol \
@@ -72,12 +72,20 @@ extension ConsumerGroupSettings {
         heartbeatInterval = values.int32("group.consumer.heartbeat.interval.ms")
         assignmentInterval = values.int32("group.consumer.assignment.interval.ms")
         maximumSize = values.int32("group.consumer.max.size")
-        let named = values.list("group.consumer.assignors").compactMap {
-            ServerAssignor(rawValue: $0)
+        let named = values.list("group.consumer.assignors").compactMap { name in
+            ServerAssignor.allCases.first { $0.names.contains(name) }
         }
         if !named.isEmpty { assignors = named }
-        let policy = values.string("group.consumer.migration.policy")
+        let policy = values.string("group.consumer.migration.policy").lowercased()
         migration = MigrationPolicy(rawValue: policy) ?? migration
+    }
+}
+
+extension ServerAssignor {
+    /// What a setting may call it: its name, or that of Kafka's Java class.
+    fileprivate var names: [String] {
+        let name = rawValue.prefix(1).uppercased() + rawValue.dropFirst()
+        return [rawValue, "org.apache.kafka.coordinator.group.assignor.\(name)Assignor"]
     }
 }
 

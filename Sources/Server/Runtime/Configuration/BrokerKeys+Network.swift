@@ -60,7 +60,7 @@ extension ConfigurationKey {
             """
             The maximum number of connections. Lowering it does not close open ones. Connections \
             to a separate inter-broker listener (inter.broker.listener.name) are counted, but \
-            never refused.
+            never refused. With a listener's prefix it is a further limit, for that listener.
             """),
         .init(
             "max.connection.creation.rate", .int, default: "2147483647", limit: .atLeast(0),

@@ -41,9 +41,11 @@ extension ConfigurationKey {
             ),
         ]
 
-    private static let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
+    /// Kafka's default mechanism. It may be named, and is refused where a listener would use it.
+    static let kerberos = "GSSAPI"
+    static let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", kerberos]
 
-    private static let ofListeners = tlsKeys + loginKeys + ofMechanisms
+    static let ofListeners = tlsKeys + loginKeys + ofMechanisms
 
     private static let tlsKeys: [ConfigurationKey] = [
         .init(
@@ -106,7 +108,7 @@ extension ConfigurationKey {
         ),
         .init(
             "ssl.endpoint.identification.algorithm", .string, default: "https",
-            limit: .oneOf(["https", "HTTPS", ""]), .low,
+            limit: .oneOfAnyCase(["https", ""]), .low,
             "Whether a node's certificate must match the host name that other nodes use for it. Empty disables the check."
         ),
     ]
@@ -115,17 +117,20 @@ extension ConfigurationKey {
         .init(
             "sasl.enabled.mechanisms", .list, default: "",
             limit: .elements(mechanisms), .medium,
-            "The SASL mechanisms that clients may use. A SASL listener needs at least one."),
+            """
+            The SASL mechanisms that clients may use. A SASL listener needs at least one, and cannot \
+            use GSSAPI (Kerberos).
+            """),
         .init(
             "sasl.server.max.receive.size", .int, default: "524288", limit: .between(1, 16_777_216),
             .medium,
             "The maximum size in bytes of a SASL message."),
+    ]
+
+    static let ofMechanisms: [ConfigurationKey] = [
         .init(
             "connections.max.reauth.ms", .long, default: "0", limit: .atLeast(0), .medium,
             "Milliseconds after which a client must re-authenticate; 0 for never."),
-    ]
-
-    private static let ofMechanisms: [ConfigurationKey] = [
         .init(
             "sasl.jaas.config", .password, default: nil, .medium,
             """
@@ -161,49 +166,18 @@ extension ConfigurationKey {
         .init(
             "sasl.server.callback.handler.class", .string, default: nil,
             limit: .oneOf([
-                "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
+                "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+                "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
             ]), .low,
             "Kafka needs this class to check the signatures of tokens. Here they are always checked."
         ),
     ]
-
-    static let listenerPrefix = "listener.name."
-
-    /// Whether the name is that of a setting of this listener, or for a mechanism of it.
-    static func isSetting(_ name: String, of listener: String) -> Bool {
-        let own = "\(listenerPrefix)\(listener.lowercased())."
-        guard name.hasPrefix(own) else { return false }
-        let setting = name.dropFirst(own.count)
-        return ofListeners.contains { $0.name == setting }
-            || mechanisms.contains { mechanism in
-                ofMechanisms.contains { "\(mechanism.lowercased()).\($0.name)" == setting }
-            }
-    }
-
-    /// The general setting to one of a single listener; nil for any other name.
-    static func general(of name: String) -> ConfigurationKey? {
-        guard name.hasPrefix(listenerPrefix) else { return nil }
-        return ofListeners.first { key in
-            name.hasSuffix(".\(key.name)")
-                && name.utf8.count > listenerPrefix.utf8.count + key.name.utf8.count + 1
-        }
-    }
-
-    /// A setting of one listener, with the type and range of the general one, which counts where it is not set.
-    /// Its stores can be changed while the node runs (KIP-226).
-    static func ofListener(_ name: String) -> ConfigurationKey? {
-        guard let general = general(of: name) else { return nil }
-        let isOfStore = ["ssl.key", "ssl.truststore."].contains(where: general.name.hasPrefix)
-        return ConfigurationKey(
-            name, general.kind, default: nil, limit: general.limit, general.importance,
-            update: isOfStore ? .clusterWide : .readOnly, general.documentation)
-    }
 }
 
 extension ConfigurationValues {
     /// What holds for a listener, and there for a mechanism.
     func text(_ setting: String, of listener: String, for mechanism: String? = nil) -> String? {
-        let own = "listener.name.\(listener.lowercased())."
+        let own = ListenerSetting.name("", of: listener)
         let ofMechanism = mechanism.flatMap { text("\(own)\($0.lowercased()).\(setting)") }
         // Values are checked without the spaces around them, so they count without.
         return (ofMechanism ?? text(own + setting) ?? text(setting)).map(ConfigurationText.trim)

@@ -47,12 +47,29 @@ package enum ConfigurationDocumentation {
 
     private static var known: [String] {
         let prefixes = KnownKeys.acceptedPrefixes.sorted().map { "`\($0)*`" }
-        let names = KnownKeys.accepted.sorted().map { "`\($0)`" }
+        let names = KnownKeys.accepted.sorted().filter { ConfigurationKey.general($0) == nil }
+            .map { "`\($0)`" }
         let conditional = KnownKeys.refusedUnless.sorted { $0.key < $1.key }.map { entry in
-            let harmless = entry.value.harmless.isEmpty ? "empty" : "`\(entry.value.harmless)`"
-            return "- `\(entry.key)`, unless \(harmless): \(entry.value.reason)."
+            let harmless = ["empty"] + entry.value.harmless.map { "`\($0)`" }
+            return "- `\(entry.key)`, unless \(harmless.joined(separator: " or ")): "
+                + "\(entry.value.reason)."
         }
+        let others = [
+            "- `GSSAPI` on a SASL listener: Kerberos is not supported.",
+            "- A value that refers to a config provider, such as `${file:…}`: write the value itself.",
+            "- For one listener: "
+                + KnownKeys.accessNames.map { "`\($0)`" }.joined(separator: ", ")
+                + ". For one mechanism also `ssl.client.auth`.",
+        ]
         return [
+            "", "## Settings of one listener", "",
+            "`listener.name.NAME.SETTING` applies to one listener, whose name is written in lower "
+                + "case. This works for `ssl.*`, `sasl.*`, `connections.max.reauth.ms`, "
+                + "`max.connections` and `max.connection.creation.rate`. "
+                + "`listener.name.NAME.MECHANISM.SETTING` applies to one SASL mechanism of it, for "
+                + "`sasl.jaas.config`, `sasl.oauthbearer.*` and `connections.max.reauth.ms`. Other "
+                + "settings in these forms are accepted with a warning. So are those for another "
+                + "node's listener, if `listener.security.protocol.map` names it.",
             "", "## Kafka's settings without effect", "",
             "These are accepted, so that a file written for Kafka works. One log line "
                 + "lists those that were found.",
@@ -60,6 +77,7 @@ package enum ConfigurationDocumentation {
             (prefixes + names).joined(separator: ", ") + ".",
             "", "## Kafka's settings that are refused", "",
         ] + KnownKeys.refusedPrefixes.map { "- `\($0.prefix)*`: \($0.reason)." } + conditional
+            + others
     }
 
     private static func table(_ keys: [ConfigurationKey]) -> [String] {

@@ -2,7 +2,7 @@ internal import ApusCoordination
 
 // Configuration, from the text in a file to the typed values the server works with:
 // declarations (this type; `BrokerKeys+*.swift`, `TopicKeys.swift`, `GroupConfiguration.swift`; names taken without effect or
-// refused: `KnownKeys.swift`), file syntax (`PropertiesFile.swift`), checks
+// refused: `KnownKeys.swift`; names for one listener: `ListenerSetting.swift`), file syntax (`PropertiesFile.swift`), checks
 // (`ConfigurationLoader*.swift`), typed values (`BrokerConfiguration`, `TopicConfiguration`:
 // immutable, a dynamic change makes a new one), what AlterConfigs and DescribeConfigs need
 // (`ConfigurationRules`, `ConfigurationDescription.swift`), docs/config.md
@@ -174,6 +174,8 @@ extension ConfigurationKey {
         case betweenOr(Int64, Int64, Int64)
         case fraction
         case oneOf([String])
+        /// The same in any letter case. The values are in lower case.
+        case oneOfAnyCase([String])
         /// Of a list: each element is one of these.
         case elements([String])
         /// Of a list: replicas as `partition:broker`, or `*` alone for all of them.
@@ -188,6 +190,7 @@ extension ConfigurationKey {
             case .betweenOr(let least, let most, let other): "\(least) to \(most), or \(other)"
             case .fraction: "0 to 1"
             case .oneOf(let values): "one of \(values.joined(separator: ", "))"
+            case .oneOfAnyCase(let values): "one of \(values.joined(separator: ", ")) (any case)"
             case .elements(let values): "any of \(values.joined(separator: ", "))"
             case .replicas: "partition:broker, or * alone"
             }
@@ -206,6 +209,7 @@ extension ConfigurationKey {
                 good = (least...most).contains(number) || number == other
             case .fraction: good = (0...1).contains(Double(trimmed) ?? -1)
             case .oneOf(let values): good = values.contains(trimmed)
+            case .oneOfAnyCase(let values): good = values.contains(trimmed.lowercased())
             case .elements(let values):
                 good = ConfigurationText.list(text).allSatisfy(values.contains)
             case .replicas: good = ThrottledReplicas(text) != nil

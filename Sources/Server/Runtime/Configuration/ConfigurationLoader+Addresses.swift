@@ -40,7 +40,7 @@ extension ConfigurationLoader {
                 because: all.isEmpty
                     ? "listeners is empty" : "listeners has no listener for clients")
         }
-        let given = givenAddresses(among: all)
+        let given = givenAddresses(among: all, controllers: controllers)
         addresses.advertisedListeners = addresses.listeners.map { advertised($0, given) }
         // Kafka has other nodes look up the machine's name, too, where an address is none.
         addresses.advertisedControllerListeners = addresses.controllerListeners.map { listener in
@@ -138,14 +138,13 @@ extension ConfigurationLoader {
     private mutating func protocols(of listeners: [String]) -> [String: SecurityProtocol] {
         let key = "listener.security.protocol.map"
         var protocols: [String: String] = [:]
-        for entry in values.list(key) {
-            let parts = entry.split(separator: ":", maxSplits: 1).map(String.init)
-            guard parts.count == 2 else {
+        for entry in values.list(key) where !entry.isEmpty {
+            guard let (listener, kind) = ConfigurationText.pair(entry) else {
                 refuse(key, because: "\(key): \"\(entry)\" is not of the form NAME:PROTOCOL")
                 continue
             }
-            let name = parts[0].uppercased()
-            if protocols.updateValue(parts[1].uppercased(), forKey: name) != nil {
+            let name = listener.uppercased()
+            if protocols.updateValue(kind.uppercased(), forKey: name) != nil {
                 refuse(key, because: "\(key) names \(name) twice")
             }
         }
@@ -177,12 +176,16 @@ extension ConfigurationLoader {
         return found
     }
 
-    /// Those that `advertised.listeners` names.
-    private mutating func givenAddresses(among all: [Listener]) -> [Listener] {
+    /// Those that `advertised.listeners` names. As in Kafka, it may name those of the role that this node
+    /// does not have.
+    private mutating func givenAddresses(
+        among all: [Listener], controllers: [String]
+    ) -> [Listener] {
         let key = "advertised.listeners"
         let given = self.listeners(key)
         for listener in given {
-            if !all.contains(where: { $0.name == listener.name }) {
+            let role: ProcessRole = controllers.contains(listener.name) ? .controller : .broker
+            if roles.contains(role), !all.contains(where: { $0.name == listener.name }) {
                 refuse(
                     key, "listeners",
                     because: "\(key) names \(listener.name), which is not in listeners")
@@ -241,15 +244,14 @@ extension ConfigurationLoader {
     private mutating func connectionLimits() -> [String: Int] {
         let key = "max.connections.per.ip.overrides"
         var limits: [String: Int] = [:]
-        for entry in values.list(key) {
-            // The address may be IPv6, so the last colon counts.
-            guard let colon = entry.lastIndex(of: ":"), colon > entry.startIndex,
-                let limit = Int32(entry[entry.index(after: colon)...]), limit >= 0
+        for entry in values.list(key) where !entry.isEmpty {
+            guard let (address, count) = ConfigurationText.pair(entry), let limit = Int32(count),
+                limit >= 0
             else {
                 refuse(key, because: "\(key): \"\(entry)\" is not of the form address:count")
                 continue
             }
-            limits[String(entry[..<colon])] = Int(limit)
+            limits[address] = Int(limit)
         }
         return limits
     }

@@ -68,7 +68,7 @@ extension ConfigurationLoader {
         }
         var hasOthers = voters.count > 1
         for server in servers {
-            switch Listener.hostAndPort(server) {
+            switch Listener.controllerAddress(server) {
             case .value(let (host, port)):
                 if !addresses.isOwnController(Endpoint(host: host, port: port)) { hasOthers = true }
             case .problem(let problem):

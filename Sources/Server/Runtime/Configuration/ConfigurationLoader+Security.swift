@@ -7,7 +7,15 @@ extension ConfigurationLoader {
         let listeners =
             addresses.listeners + addresses.controllerListeners
             + [addresses.metricsListener, addresses.console].compactMap { $0 }
-        checkListenerNames(listeners.map(\.name) + addresses.peerListeners.map(\.name))
+        let peers = addresses.peerListeners
+        checkListenerSettings(addresses, own: listeners.map(\.name) + peers.map(\.name))
+        // Whatever else is wrong with such a node's logins follows from this.
+        if let (key, listener) = kerberosSetting(listeners, addresses) {
+            return refuse(
+                key,
+                because: "Kerberos is not supported, and \(key) asks for GSSAPI on listener "
+                    + "\(listener): use SCRAM, PLAIN, OAUTHBEARER or client certificates")
+        }
         for listener in listeners {
             let kind = addresses.securityProtocol(of: listener.name)
             if kind.isEncrypted { checkCertificate(of: listener, kind) }
@@ -17,18 +25,36 @@ extension ConfigurationLoader {
                 checkNoScram(on: listener.name)
             }
         }
-        for peer in addresses.peerListeners
-        where addresses.securityProtocol(of: peer.name).asksForLogin {
+        for peer in peers where addresses.securityProtocol(of: peer.name).asksForLogin {
             checkLogin(at: peer, isOwn: listeners.contains { $0.name == peer.name })
         }
         let (user, password) = ("sasl.scram.initial.user", "sasl.scram.initial.password")
         if isSet(user) != isSet(password) {
             refuse(user, password, because: "\(user) and \(password) must be set together")
         }
-        for user in values.string("super.users").split(separator: ";") where Principal(user) == nil
-        {
+        let users = values.string("super.users").split(separator: ";")
+        for user in users.map({ ConfigurationText.trim(String($0)) })
+        where !user.isEmpty && Principal(user) == nil {
             refuse("super.users", because: "super.users: \"\(user)\" is not of the form User:name")
         }
+    }
+
+    /// The first setting by which clients or nodes would log in with Kerberos, and where.
+    private func kerberosSetting(
+        _ listeners: [Listener], _ addresses: BrokerAddresses
+    ) -> (key: String, listener: String)? {
+        let (kerberos, general) = (ConfigurationKey.kerberos, "sasl.enabled.mechanisms")
+        for name in listeners.map(\.name)
+        where addresses.securityProtocol(of: name).asksForLogin
+            && mechanisms(of: name).contains(kerberos)
+        {
+            let own = ListenerSetting.name(general, of: name)
+            return (isSet(own) ? own : general, name)
+        }
+        return addresses.peerListeners.first { peer in
+            addresses.securityProtocol(of: peer.name).asksForLogin
+                && values.optionalText(peer.mechanismKey) == kerberos
+        }.map { ($0.mechanismKey, $0.name) }
     }
 
     private func mechanisms(of listener: String) -> [String] {
@@ -43,8 +69,7 @@ extension ConfigurationLoader {
         guard mechanisms(of: listener).contains(where: { ScramMechanism(name: $0) != nil }) else {
             return
         }
-        let key =
-            "\(ConfigurationKey.listenerPrefix)\(listener.lowercased()).sasl.enabled.mechanisms"
+        let key = ListenerSetting.name("sasl.enabled.mechanisms", of: listener)
         refuse(key, "sasl.enabled.mechanisms", because: "\(Self.noScram): \(key)=PLAIN")
     }
 
@@ -68,22 +93,6 @@ extension ConfigurationLoader {
         }
     }
 
-    /// A setting for a listener that there is not would leave the one that was meant as it is.
-    private mutating func checkListenerNames(_ listeners: [String]) {
-        for name in setNames where name.hasPrefix(ConfigurationKey.listenerPrefix) {
-            let isMeant = listeners.contains { listener in
-                ConfigurationKey.isSetting(name, of: listener)
-            }
-            if isMeant { continue }
-            refuse(
-                name, "listeners",
-                because: "\(name) matches no listener: write "
-                    + "\(ConfigurationKey.listenerPrefix)NAME.SETTING with the listener's name "
-                    + "in lower case"
-            )
-        }
-    }
-
     private mutating func checkCertificate(of listener: Listener, _ kind: SecurityProtocol) {
         func isSet(_ setting: String) -> Bool { values.text(setting, of: listener.name) != nil }
         if isSet("ssl.keystore.location") { return }
@@ -100,7 +109,8 @@ extension ConfigurationLoader {
         if mechanisms.isEmpty {
             refuse(
                 key, "listeners",
-                because: "listeners: \(listener) uses \(kind.name), but \(key) names no mechanism"
+                because: "listeners: \(listener) uses \(kind.name), but \(key) names no mechanism, "
+                    + "and Kafka's default, Kerberos, is not supported"
             )
         }
         let keys = "sasl.oauthbearer.jwks.endpoint.url"

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusSecurity
 
 /// Everything that is wrong with what a broker was told, a line each.
 package struct ConfigurationProblems: Error, Sendable, Equatable {
@@ -12,10 +13,12 @@ package struct ConfigurationProblems: Error, Sendable, Equatable {
 package struct ConfigurationLoader {
     private(set) var problems: [String] = []
     private(set) var warnings: [String] = []
-    /// The entry that counts for each key, all declared.
+    /// The entry that counts for each key.
     private var written: [String: Property] = [:]
     /// Keys whose own value is wrong.
     private var wrong: Set<String> = []
+    /// Settings of Kafka that have no effect, in the order in which they were found.
+    private(set) var ignoredNames: [String] = []
     private var layers = ConfigurationLayers()
     let hostName: String
 
@@ -27,6 +30,9 @@ package struct ConfigurationLoader {
         loader.take(properties)
         let addresses = loader.checkTogether()
         if !loader.problems.isEmpty { throw ConfigurationProblems(lines: loader.problems) }
+        if !loader.ignoredNames.isEmpty {
+            loader.warnings.append(KnownKeys.warning(about: loader.ignoredNames))
+        }
         return (BrokerConfiguration(layers: loader.layers, addresses: addresses), loader.warnings)
     }
 
@@ -75,6 +81,11 @@ package struct ConfigurationLoader {
     /// Notes that what the setting says could not be read, so that nothing is concluded from it.
     mutating func distrust(_ key: String) { wrong.insert(key) }
 
+    /// Notes that the setting has no effect.
+    mutating func ignore(_ key: String) {
+        if !ignoredNames.contains(key) { ignoredNames.append(key) }
+    }
+
     mutating func warn(_ key: String, _ sentence: String) {
         warnings.append((written[key].map { "\($0.origin): " } ?? "") + sentence)
     }
@@ -83,32 +94,35 @@ package struct ConfigurationLoader {
 
     private mutating func take(_ properties: [Property]) {
         for property in properties { note(property) }
-        var withoutEffect: [String] = []
-        for property in properties {
+        let providers = ConfigProviders(written[ConfigProviders.setting]?.value)
+        for property in properties where written[property.key] == property {
             let (name, value) = (property.key, property.value)
             if ConfigurationKey.broker(name) != nil {
-                if written[name] == property { checkValue(property) }
+                if let problem = providers.problem(with: value, of: name) {
+                    refuse(name, because: problem)
+                    distrust(name)
+                } else {
+                    checkValue(property)
+                }
                 continue
             }
             switch KnownKeys.answer(to: name, value: value) {
-            case .withoutEffect:
-                if !withoutEffect.contains(name) { withoutEffect.append(name) }
+            case .withoutEffect: ignore(name)
             case .refused(let reason):
                 problems.append("\(property.origin): \(name) is not supported: \(reason)")
             case nil: problems.append("\(property.origin): \(unknown(name))")
             }
         }
-        if !withoutEffect.isEmpty { warnings.append(KnownKeys.warning(about: withoutEffect)) }
     }
 
     private mutating func note(_ property: Property) {
         let name = property.key
+        let earlier = written.updateValue(property, forKey: name)
         guard let key = ConfigurationKey.broker(name) else { return }
-        if let earlier = written[name], property.origin != CommandLineOrigin.override {
+        if let earlier, property.origin != CommandLineOrigin.override {
             warnings.append(
                 "\(property.origin): \(name) was also set at \(earlier.origin); this value is used")
         }
-        written[name] = property
         if case .none(let reason) = key.effect {
             warnings.append("\(property.origin): \(key.warning(reason))")
         }
@@ -133,8 +147,7 @@ package struct ConfigurationLoader {
             return
                 "\(name) is a setting of topics; the broker's default for it is \(broker.name)"
         }
-        let names = ConfigurationKey.brokerKeys.map(\.name) + KnownKeys.suggestions
-        return "no setting is called \(name)" + ConfigurationRules.didYouMean(name, among: names)
+        return "no setting is called \(name)" + ConfigurationRules.didYouMean(brokerSetting: name)
     }
 }
 

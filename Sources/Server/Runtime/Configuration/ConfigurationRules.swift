@@ -35,20 +35,18 @@ package enum ConfigurationRules {
     /// One setting of a broker, changed while it runs.
     package static func validateBroker(_ name: String, _ value: String) -> String? {
         guard let key = ConfigurationKey.broker(name) else {
-            if KnownKeys.changeable(name) != nil { return nil }
             switch KnownKeys.answer(to: name, value: value) {
-            case .withoutEffect: return readAtStart(name)
+            case .withoutEffect: return KnownKeys.changeable(name) == nil ? readAtStart(name) : nil
             case .refused(let reason): return "\(name) is not supported: \(reason)"
-            case nil: break
+            case nil: return "\(name) is not a broker setting" + didYouMean(brokerSetting: name)
             }
-            let names = ConfigurationKey.brokerKeys.map(\.name)
-            return "\(name) is not a broker setting" + didYouMean(name, among: names)
         }
         if let problem = key.problem(with: value) {
             return "\(name)\(key.isSensitive ? "" : "=\(value)") \(problem)"
         }
-        if name == "max.connections", Int(value.filter { !$0.isWhitespace }) == 0 {
-            return "max.connections=0 is allowed only in server.properties: "
+        let general = ConfigurationKey.general(of: name) ?? key
+        if general.name == "max.connections", Int(ConfigurationText.trim(value)) == 0 {
+            return "\(name)=0 is allowed only in server.properties: "
                 + "nobody could connect to undo it"
         }
         return key.update == .readOnly ? readAtStart(name) : nil
@@ -102,6 +100,18 @@ package enum ConfigurationRules {
                 + " \(session)=\(values.int64(session))"
         }
         return nil
+    }
+
+    /// Keeps the part of the name that says for which listener it is.
+    static func didYouMean(brokerSetting name: String) -> String {
+        let names = ConfigurationKey.brokerKeys.map(\.name) + KnownKeys.suggestions
+        let parts = name.split(separator: ".", maxSplits: 4)
+        guard name.hasPrefix(ConfigurationKey.listenerPrefix), parts.count == 5 else {
+            return didYouMean(name, among: names)
+        }
+        let scope = ConfigurationKey.mechanisms.contains(parts[3].uppercased()) ? 4 : 3
+        let meant = NearestName.find(parts[scope...].joined(separator: "."), among: names)
+        return meant.map { "; did you mean \(parts[..<scope].joined(separator: ".")).\($0)?" } ?? ""
     }
 
     static func didYouMean(_ name: String, among names: [String]) -> String {

@@ -26,6 +26,16 @@ enum ConfigurationText {
         return text.split(separator: ",", omittingEmptySubsequences: false).map { trim(String($0)) }
     }
 
+    /// An entry of a map, `key:value`, with both parts trimmed. The last colon counts, because the key may
+    /// be an IPv6 address. nil if a part is missing.
+    static func pair(_ entry: String) -> (key: String, value: String)? {
+        guard let colon = entry.lastIndex(of: ":") else { return nil }
+        let (key, value) = (
+            trim(String(entry[..<colon])), trim(String(entry[colon...].dropFirst()))
+        )
+        return key.isEmpty || value.isEmpty ? nil : (key, value)
+    }
+
     /// A number as Java's `Double.toString` writes it: `0.5`, `1.0E7`.
     static func decimal(_ number: Double) -> String {
         let size = abs(number)

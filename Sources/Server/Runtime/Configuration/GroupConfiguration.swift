@@ -5,6 +5,7 @@ internal import ApusCoordination
 package enum GroupConfiguration {
     static let session = ConsumerGroupSettings.OwnSetting.sessionTimeout.rawValue
     static let heartbeat = ConsumerGroupSettings.OwnSetting.heartbeatInterval.rawValue
+    static let assignment = ConsumerGroupSettings.OwnSetting.assignmentInterval.rawValue
 
     /// The broker settings between which a group's setting must lie.
     static let bounds: KeyValuePairs<String, (least: String, most: String)> = [
@@ -14,12 +15,21 @@ package enum GroupConfiguration {
         heartbeat: (
             "group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"
         ),
+        assignment: (
+            "group.consumer.min.assignment.interval.ms", "group.consumer.max.assignment.interval.ms"
+        ),
     ]
 }
 
 extension ConfigurationKey {
     /// Every setting of a single group, sorted by name.
     package static let ownGroupKeys: [ConfigurationKey] = [
+        inheriting(
+            GroupConfiguration.assignment, from: "group.consumer.assignment.interval.ms",
+            """
+            The minimum time in milliseconds between assignments. Must be between \
+            group.consumer.min.assignment.interval.ms and group.consumer.max.assignment.interval.ms.
+            """),
         inheriting(
             GroupConfiguration.heartbeat, from: "group.consumer.heartbeat.interval.ms",
             """

@@ -47,6 +47,12 @@ extension Listener {
         }
     }
 
+    /// Reads the address of a controller. As in Kafka, a `NAME://` before it is ignored.
+    static func controllerAddress(_ text: String) -> Parsed<(host: String, port: UInt16)> {
+        guard case .value(let listener) = parse(text) else { return hostAndPort(text) }
+        return .value((listener.host, listener.port))
+    }
+
     /// Reads `host:port`, `[address]:port` or `:port`.
     static func hostAndPort(_ text: String) -> Parsed<(host: String, port: UInt16)> {
         guard let colon = text.lastIndex(of: ":") else { return .problem("the port is missing") }

@@ -42,7 +42,9 @@ package struct QuorumConfiguration: Sendable {
         }
         let servers = values.list("controller.quorum.bootstrap.servers").compactMap {
             text -> Endpoint? in
-            guard case .value(let (host, port)) = Listener.hostAndPort(text) else { return nil }
+            guard case .value(let (host, port)) = Listener.controllerAddress(text) else {
+                return nil
+            }
             return Endpoint(host: host, port: port)
         }
         otherServers = servers.filter { !addresses.isOwnController($0) }
@@ -130,7 +132,7 @@ extension QuorumVoter {
     init?(setting text: String, listener: String) {
         let parts = text.split(separator: "@", maxSplits: 1).map(String.init)
         guard parts.count == 2, let id = Int32(parts[0]), id >= 0,
-            case .value(let (host, port)) = Listener.hostAndPort(parts[1])
+            case .value(let (host, port)) = Listener.controllerAddress(parts[1])
         else { return nil }
         self.init(
             id: BrokerID(id), directoryID: .zero,

@@ -37,6 +37,8 @@ extension ConfigurationKey {
     package static func broker(_ name: String) -> ConfigurationKey? {
         brokerKeysByName[name] ?? ofListener(name)
     }
+    /// A broker setting without a listener's prefix.
+    static func general(_ name: String) -> ConfigurationKey? { brokerKeysByName[name] }
     package static func topic(_ name: String) -> ConfigurationKey? { topicKeysByName[name] }
     /// A broker setting that is declared, or that Kafka changes while a broker runs.
     static func changeable(_ name: String) -> ConfigurationKey? {
