@@ -64,9 +64,7 @@ import Testing
         topic.name = "new"
         var one = MetadataRequest()
         one.topics = [topic]
-        #expect(
-            try alice.call(one).topics.first?.errorCode
-                == ErrorCode.unknownTopicOrPartition.rawValue)
+        #expect(try alice.call(one).topics.first?.errorCode == notAllowed)
         try fixture.allow("alice", .create, "new")
         try eventually { try alice.call(one).topics.first?.errorCode == 0 }
     }
@@ -87,8 +85,7 @@ import Testing
         }
         try fixture.allow("alice", .describe, "new", pattern: 4)
         try fixture.allow("alice", .create, "new1")
-        let unknown = ErrorCode.unknownTopicOrPartition.rawValue
-        let expected: [String: Int16] = ["new1": 0, "new2": unknown, "other": notAllowed]
+        let expected: [String: Int16] = ["new1": 0, "new2": notAllowed, "other": notAllowed]
         #expect(try codes("new1", "new2", "other") == expected)
         #expect(try codes("other") == ["other": notAllowed])
     }

@@ -19,6 +19,8 @@ package struct AccessRules: Equatable, Sendable {
     private var prefixLengths: [Int: Int] = [:]
     /// Prefixes that are not ASCII: names that begin so may have other bytes.
     private var foreignPrefixes = 0
+    /// Changes whenever a rule is added or removed: the sum of their ids, which are random.
+    private(set) var digest: UInt64 = 0
 
     package var isEmpty: Bool { byPattern.isEmpty }
     var hasRanges: Bool { rangeCount > 0 }
@@ -136,20 +138,12 @@ package struct AccessRules: Equatable, Sendable {
             }
     }
 
-    /// Whether it is allowed with each resource of the type that there is, and will be.
-    func allowsEverywhere(
-        _ wish: AccessOperation, of principal: Principal, from host: ClientHost,
-        with type: AccessResourceType
-    ) -> Bool {
-        let rules = rules(on: wish, of: principal, from: host, for: type)
-        return rules.contains { $0.pattern.isOfAll } && rules.allSatisfy { $0.permission == .allow }
-    }
-
     // MARK: Changes
 
     mutating func add(_ rule: AccessRule, id: UUID128) {
         remove(id)
         byID[id] = rule
+        digest &+= id.high ^ id.low
         if rule.range != nil { rangeCount += 1 }
         let isKnown: Void? = byPattern.update(rule.pattern) {
             $0[rule.principal, default: [:]][id] = rule
@@ -162,6 +156,7 @@ package struct AccessRules: Equatable, Sendable {
     mutating func remove(_ id: UUID128) {
         guard let rule = byID[id] else { return }
         byID[id] = nil
+        digest &-= id.high ^ id.low
         if rule.range != nil { rangeCount -= 1 }
         let pattern = rule.pattern
         byPattern.update(pattern) { rules in
@@ -228,12 +223,6 @@ package final class Access: Sendable {
             || image.accessRules.allowsSomewhere(
                 wish, of: principal, from: client, with: type,
                 allowsWithoutRules: policy.allowsWithoutRules)
-    }
-
-    /// Whether it is allowed with all resources of the type, also with those that come later.
-    package func allowsEverywhere(_ wish: AccessOperation, with type: AccessResourceType) -> Bool {
-        policy.superUsers.contains(principal)
-            || image.accessRules.allowsEverywhere(wish, of: principal, from: client, with: type)
     }
 
     /// A bit for each of `operations` that is allowed, as Kafka numbers them (KIP-430).

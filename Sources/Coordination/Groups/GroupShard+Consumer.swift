@@ -5,8 +5,10 @@ package import ApusWireProtocol
 extension GroupShard {
     /// Keeps a member and tells it what to do next. Versions 0 and 1. Costs a record only where
     /// something changes.
+    ///
+    /// - Parameter access: the client's rights, which limit what its pattern matches; nil without an authorizer.
     package mutating func consumerGroupHeartbeat(
-        _ request: ConsumerGroupHeartbeatRequest, _ call: ShardCall
+        _ request: ConsumerGroupHeartbeatRequest, _ call: ShardCall, access: Access? = nil
     ) -> [GroupEffect] {
         var step = begin(at: call.now)
         do throws(Refusal) {
@@ -21,7 +23,7 @@ extension GroupShard {
             if request.memberId.isEmpty {
                 request.memberId = UUID128.random(step.random).description
             }
-            let decision = try decide(request, call, &step)
+            let decision = try decide(request, call, access, &step)
             complete(
                 decision, of: request.groupId, &step,
                 answer: (call.ticket, .consumerHeartbeat(decision.response)))
@@ -32,15 +34,17 @@ extension GroupShard {
     }
 
     private mutating func decide(
-        _ request: ConsumerGroupHeartbeatRequest, _ call: ShardCall, _ step: inout GroupStep
+        _ request: ConsumerGroupHeartbeatRequest, _ call: ShardCall, _ access: Access?,
+        _ step: inout GroupStep
     ) throws(Refusal) -> ConsumerGroup.HeartbeatDecision {
         let id = request.groupId
-        let context = context(of: id, step)
+        var context = context(of: id, step)
+        context.access = access
         switch groups[id] {
         case .consumer(let group)?:
             return try group.heartbeat(request, from: call.client, context)
         case .classic(let group)? where !group.isEmpty:
-            return try upgrade(group, request, call, &step)
+            return try upgrade(group, request, call, context, &step)
         case .classic, nil:
             if request.memberEpoch < 0 {
                 throw Refusal(.groupIdNotFound, "There is no group '\(id)'.")
@@ -56,9 +60,8 @@ extension GroupShard {
 
     private mutating func upgrade(
         _ classic: ClassicGroup, _ request: ConsumerGroupHeartbeatRequest, _ call: ShardCall,
-        _ step: inout GroupStep
+        _ context: ConsumerContext, _ step: inout GroupStep
     ) throws(Refusal) -> ConsumerGroup.HeartbeatDecision {
-        let context = context(of: classic.id, step)
         guard request.memberEpoch == 0 else {
             throw Refusal(.groupIdNotFound, "Group \(classic.id) is not a consumer group.")
         }

@@ -18,13 +18,10 @@ extension ConsumerGroupHeartbeatRequest: GuardedRequest {
         guard access.allows(.read, .group(groupId)) else {
             return .refused(.notAllowed(.groupAuthorizationFailed))
         }
-        // A pattern goes on to match topics that come later: it is for those who may see all.
-        let mayMatch =
-            subscribedTopicRegex?.isEmpty ?? true
-            || access.allowsEverywhere(.describe, with: .topic)
-        let mayHaveTopics =
-            mayMatch
-            && (subscribedTopicNames ?? []).allSatisfy { access.allows(.describe, .topic($0)) }
+        // A pattern is never refused: the coordinator leaves out what the client may not describe.
+        let mayHaveTopics = (subscribedTopicNames ?? []).allSatisfy {
+            access.allows(.describe, .topic($0))
+        }
         return mayHaveTopics ? .allowed : .refused(.notAllowed(.topicAuthorizationFailed))
     }
 }

@@ -38,6 +38,11 @@ struct AccessGuard: Sendable {
             of: principal, from: host, by: policy, in: image ?? MetadataImage(clusterID: ""))
     }
 
+    /// For a handler that checks the ACLs itself.
+    func access(of client: RequestOrigin.Client) -> Access {
+        access(of: client.principal, from: client.address, in: image())
+    }
+
     func isNode(_ principal: Principal, at host: String) -> Bool {
         access(of: principal, from: host, in: image()).allows(.clusterAction, .cluster)
     }

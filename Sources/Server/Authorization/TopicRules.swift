@@ -5,12 +5,17 @@ internal import ApusWireProtocol
 extension MetadataRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<MetadataResponse> {
         var named = topics ?? []
-        let unmade = takeUnmade(from: &named, access)
-        let refused = access.takeRefused(from: &named, .describe) {
+        var refused = takeUncreatable(from: &named, access)
+        refused += access.takeRefused(from: &named, .describe) {
             access.topic($0.name, $0.topicId)
         }
         if topics != nil { topics = named }
-        let answers = unmade + refused.map { Self.answer(to: $0, .topicAuthorizationFailed) }
+        let answers = refused.map { topic in
+            var answer = MetadataResponse.MetadataResponseTopic()
+            (answer.name, answer.topicId) = (topic.name, topic.topicId)
+            answer.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+            return answer
+        }
         let isNothingLeft = named.isEmpty && !answers.isEmpty
         let (ofTopics, ofCluster) = (
             includeTopicAuthorizedOperations, includeClusterAuthorizedOperations
@@ -31,10 +36,10 @@ extension MetadataRequest: GuardedRequest {
         }
     }
 
-    /// Takes out the missing topics that the client may describe but not make, and answers for them.
-    private mutating func takeUnmade(
+    /// Takes out the missing topics that the request would create without the right to.
+    private mutating func takeUncreatable(
         from named: inout [MetadataRequestTopic], _ access: Access
-    ) -> [MetadataResponse.MetadataResponseTopic] {
+    ) -> [MetadataRequestTopic] {
         guard allowAutoTopicCreation, !access.allows(.create, .cluster) else { return [] }
         func missing(_ topic: MetadataRequestTopic) -> AccessResource? {
             guard let name = topic.name, topic.topicId == .zero,
@@ -42,21 +47,9 @@ extension MetadataRequest: GuardedRequest {
             else { return nil }
             return .topic(name)
         }
-        let unmade = access.takeRefused(from: &named, .create, missing)
+        let refused = access.takeRefused(from: &named, .create, missing)
         allowAutoTopicCreation = named.contains { missing($0) != nil }
-        return unmade.map { topic in
-            let isValid = TopicName.problem(with: topic.name ?? "") == nil
-            return Self.answer(
-                to: topic, isValid ? .unknownTopicOrPartition : .invalidTopicException)
-        }
-    }
-
-    private static func answer(
-        to topic: MetadataRequestTopic, _ code: ErrorCode
-    ) -> MetadataResponse.MetadataResponseTopic {
-        var answer = MetadataResponse.MetadataResponseTopic()
-        (answer.name, answer.topicId, answer.errorCode) = (topic.name, topic.topicId, code.rawValue)
-        return answer
+        return refused
     }
 }
 
@@ -124,14 +117,40 @@ extension CreateTopicsRequest: GuardedRequest {
 extension DeleteTopicsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DeleteTopicsResponse> {
         if access.allows(.delete, .cluster) { return .allowed }
-        var rest = self
-        rest.topics = access.takeRefused(from: &topics, .delete) {
-            access.topic($0.name, $0.topicId)
+        var refusals: [DeleteTopicsResponse.DeletableTopicResult] = []
+        func isRefused(_ name: String?, _ id: UUID128) -> Bool {
+            guard let refusal = Self.refusal(name, id, access) else { return false }
+            refusals.append(refusal)
+            return true
         }
-        rest.topicNames = access.takeRefused(from: &topicNames, .delete) { .topic($0) }
-        if rest.topics.isEmpty, rest.topicNames.isEmpty { return .allowed }
-        let answers = rest.refused(.topicNotAllowed).responses
-        return .partly { $0.responses += answers }
+        topics.removeAll { isRefused($0.name, $0.topicId) }
+        topicNames.removeAll { isRefused($0, .zero) }
+        return refusals.isEmpty ? .allowed : .partly { [refusals] in $0.responses += refusals }
+    }
+
+    /// A topic's id needs Delete. Its name needs Describe too, because the response tells whether it
+    /// exists. The controller refuses an unknown id, and an entry with both a name and an id.
+    private static func refusal(_ name: String?, _ id: UUID128, _ access: Access)
+        -> DeleteTopicsResponse.DeletableTopicResult?
+    {
+        var result = DeleteTopicsResponse.DeletableTopicResult()
+        (result.name, result.topicId) = (name, id)
+        var refusal = Refusal.topicNotAllowed
+        if let name {
+            guard id == .zero else { return nil }
+            if access.allows(.describe, .topic(name)) {
+                if access.allows(.delete, .topic(name)) { return nil }
+                if access.image.topic(named: name) == nil {
+                    refusal = Refusal(.unknownTopicOrPartition, "There is no topic '\(name)'.")
+                }
+            }
+        } else {
+            guard let topic = access.image.topic(id) else { return nil }
+            if access.allows(.describe, .topic(topic.name)) { result.name = topic.name }
+            if access.allows(.delete, .topic(topic.name)) { return nil }
+        }
+        (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
+        return result
     }
 }
 

@@ -9,35 +9,49 @@ struct TopicCreation: Sendable {
     let view: CurrentView
     let coordinatorTopics: [CoordinatorTopic]
 
-    /// Asks the controller for all of `names` at once, with the broker's defaults; coordinators'
-    /// topics have their own. `done` gets the refusals, when what was created is visible; that somebody else was
-    /// faster is none.
-    func create(_ names: [String], done: @escaping @Sendable ([String: Refusal]) -> Void) {
-        var request = CreateTopicsRequest()
-        for name in Set(names).sorted() {
-            if let own = coordinatorTopics.first(where: { $0.name == name }) {
+    typealias Done = @Sendable ([String: Refusal]) -> Void
+
+    /// Asks the controller for `names`, with the broker's defaults; coordinators' topics have their own.
+    /// `done` gets the failures, once what was created is visible. It is no failure if somebody else
+    /// was faster, or if the client is over its quota: it asks again.
+    ///
+    /// - Parameter client: pays for ordinary topics with its `controller_mutation_rate`.
+    func create(_ names: [String], for client: RequestOrigin.Client? = nil, done: @escaping Done) {
+        var (ordinary, own) = (CreateTopicsRequest(), CreateTopicsRequest())
+        for name in names.exactSet.sortedTexts {
+            if let topic = coordinatorTopics.first(where: { $0.name == name }) {
                 let image = view.now.image
                 let live = image.brokers.keys.count { image.isActive($0) }
-                request.topics.append(own.creation(brokers: live))
+                own.topics.append(topic.creation(brokers: live))
                 continue
             }
             var topic = CreateTopicsRequest.CreatableTopic()
             topic.name = name
             topic.numPartitions = -1
             topic.replicationFactor = -1
-            request.topics.append(topic)
+            ordinary.topics.append(topic)
         }
+        send(own, for: nil) { [ordinary] failures in
+            send(ordinary, for: client) { done(failures.merging($0) { first, _ in first }) }
+        }
+    }
+
+    private func send(
+        _ request: CreateTopicsRequest, for client: RequestOrigin.Client?, done: @escaping Done
+    ) {
         if request.topics.isEmpty { return done([:]) }
-        let wanted = request
-        controller.ask(wanted) { result in
+        let origin = RequestOrigin(version: CreateTopicsRequest.versions.upperBound, client: client)
+        controller.call(request, from: origin) { result in
             var failures: [String: Refusal] = [:]
             switch result {
             case .failure(let refusal):
-                for topic in wanted.topics { failures[topic.name] = refusal }
+                for topic in request.topics { failures[topic.name] = refusal }
             case .success(let response):
                 for topic in response.topics {
                     let code = ErrorCode(rawValue: topic.errorCode) ?? .unknownServerError
-                    guard code != .noError, code != .topicAlreadyExists else { continue }
+                    if [.noError, .topicAlreadyExists, .throttlingQuotaExceeded].contains(code) {
+                        continue
+                    }
                     failures[topic.name] = Refusal(code, topic.errorMessage ?? "\(code)")
                 }
             }

@@ -9,7 +9,7 @@ internal import ApusWireProtocol
 ///   version 0.
 /// - An unknown topic is created where `auto.create.topics.enable` and the request allow it; the
 ///   answer then waits for the creation and describes the new topic, where Kafka makes the client
-///   ask again.
+///   ask again. It stays unknown while the client is over its `controller_mutation_rate`.
 /// - Brokers are listed with their address on the listener that was asked.
 /// - The controller id is this broker's own, where Kafka names a random one.
 struct MetadataHandler: RequestHandler {
@@ -35,11 +35,18 @@ struct MetadataHandler: RequestHandler {
             || image.topicsByName.contains(where: isTooMany)
     }
 
+    /// Create is needed only where a topic would be created.
+    func restrict(_ request: inout MetadataRequest, to access: Access) -> Verdict<MetadataResponse>
+    {
+        if !allowsAutoCreation { request.allowAutoTopicCreation = false }
+        return request.restrict(to: access)
+    }
+
     func handle(_ request: MetadataRequest, _ call: Call<MetadataResponse>) {
         let image = view.now.image
         let missing = missingTopics(request, image, version: call.version)
         guard !missing.isEmpty else { return call.answer(describe(request, call, failures: [:])) }
-        topicCreation.create(missing) { failures in
+        topicCreation.create(missing, for: call.client) { failures in
             call.answer(describe(request, call, failures: failures))
         }
     }

@@ -51,7 +51,7 @@ struct DescribeControllersHandler: RequestHandler {
     let image: @Sendable () -> MetadataImage
 
     /// Operators ask, and brokers that look for their cluster.
-    static func restrict(_ request: inout DescribeClusterRequest, to access: Access) -> Verdict<
+    func restrict(_ request: inout DescribeClusterRequest, to access: Access) -> Verdict<
         DescribeClusterResponse
     > {
         access.allows(.clusterAction, .cluster) || access.allows(.alter, .cluster)

@@ -29,8 +29,9 @@ struct ConsumerGroupHeartbeatHandler: RequestHandler {
                 .refusal(Refusal(.unsupportedVersion, "The cluster's group.version is 0.")))
         }
         let epoch = request.memberEpoch
+        let access = call.rules.access?.access(of: call.client)
         groups.submit(request.groupId, for: call) {
-            $0.consumerGroupHeartbeat(request, $1)
+            $0.consumerGroupHeartbeat(request, $1, access: access)
         } answer: { (result: Result<ConsumerGroupHeartbeatResponse, Refusal>) in
             let response = result.orElse { .refusal($0) }
             let isSteady =

@@ -9,20 +9,27 @@ internal import ApusWireProtocol
 /// - AllocateProducerIds (KIP-730), AssignReplicasToDirs (KIP-858).
 /// - AlterPartition, 2 and 3, by which leaders change in-sync sets (KIP-497, KIP-903).
 /// - ControllerRegistration: a controller says what it can work with (KIP-919).
-/// - CreateTopics, for topics that a broker makes when they are first used.
+/// - CreateTopics, for the coordinators' topics, which a broker creates when they are first used.
 /// - What administrators change, for tools that are given a controller's address (KIP-919).
 struct ControllerHandler<Request: ControllerRequest>: RequestHandler {
     static var versions: ClosedRange<Int16> { Request.servedVersions }
 
     let controller: ControllerDriver
-    /// Whether clients may ask, and not only other nodes.
-    var isForClients = false
+    /// Whether a request counts as a client's, and not as another node's. Quotas apply to clients.
+    var isOfClient: @Sendable (Request) -> Bool = { _ in false }
 
     func handle(_ request: Request, _ call: Call<Request.Response>) {
-        let origin = RequestOrigin(version: call.version, client: isForClients ? call.client : nil)
+        let client = isOfClient(request) ? call.client : nil
+        let origin = RequestOrigin(version: call.version, client: client)
         controller.call(request, from: origin) { result in
             switch result {
-            case .success(let response): call.answer(response)
+            case .success(let response):
+                // A version that cannot be refused for its quota is delayed instead.
+                if call.version < Request.firstThrottledVersion ?? 0 {
+                    call.connection.mute(
+                        forMilliseconds: min(response.throttleTimeMs, Throttles.longestDelay))
+                }
+                call.answer(response)
             case .failure(let refusal): call.answer(request.refused(refusal))
             }
         }

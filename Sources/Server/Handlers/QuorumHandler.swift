@@ -17,7 +17,7 @@ struct QuorumHandler<Request: QuorumMessage>: RequestHandler {
     let clusterID: String
 
     /// The metadata log holds credentials: whoever fetches it is a node, whatever the request says.
-    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
+    func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
         Request.apiKey == .fetch ? access.require(.clusterAction) : request.restrict(to: access)
     }
 

@@ -17,7 +17,7 @@ enum ControllerRoutes {
             Route(ControllerHandler<Request>(controller: controller))
         }
         func adminRoute<Request: ControllerRequest>(_: Request.Type) -> Route {
-            Route(ControllerHandler<Request>(controller: controller, isForClients: true))
+            Route(ControllerHandler<Request>(controller: controller) { _ in true })
         }
         let routes = [
             quorumRoute(VoteRequest.self), quorumRoute(BeginQuorumEpochRequest.self),
@@ -37,7 +37,11 @@ enum ControllerRoutes {
             controllerRoute(AlterPartitionRequest.self),
             controllerRoute(ControllerRegistrationRequest.self),
             controllerRoute(UpdateFeaturesRequest.self),
-            controllerRoute(CreateTopicsRequest.self), adminRoute(DeleteTopicsRequest.self),
+            Route(
+                ControllerHandler<CreateTopicsRequest>(controller: controller) { request in
+                    !request.topics.allSatisfy { TopicName.isInternal($0.name) }
+                }),
+            adminRoute(DeleteTopicsRequest.self),
             adminRoute(CreatePartitionsRequest.self), adminRoute(AlterConfigsRequest.self),
             adminRoute(IncrementalAlterConfigsRequest.self),
             adminRoute(UnregisterBrokerRequest.self), adminRoute(ElectLeadersRequest.self),

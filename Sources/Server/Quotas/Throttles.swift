@@ -10,7 +10,7 @@ internal import Synchronization
 /// is muted for that long (KIP-219). In a cluster without quotas a request costs one atomic load here.
 final class Throttles: Sendable {
     /// A longer debt is not forgotten: it delays the next request, too.
-    private static let longestDelay: Int32 = 300_000
+    static let longestDelay: Int32 = 300_000
 
     private struct State {
         var quotas = ClientQuotas()

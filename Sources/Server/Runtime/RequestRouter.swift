@@ -19,7 +19,7 @@ protocol RequestHandler: Sendable {
     /// Whether a short request has so long an answer that it belongs in the background, too.
     func isLarge(_ request: Request, version: Int16) -> Bool
     /// Takes out what the client may not do. By default the request knows.
-    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response>
+    func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response>
     /// Whether quotas count the request. They leave out what brokers ask each other.
     static func isMetered(_ request: Request, version: Int16) -> Bool
     /// Runs on the connection's loop and must not block; or, where the request names very many things, on a
@@ -32,7 +32,7 @@ extension RequestHandler {
     static var elementsOnLoop: Int { 1000 }
     static var endsWithConnection: Bool { false }
     func isLarge(_: Request, version _: Int16) -> Bool { false }
-    static func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
+    func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response> {
         request.restrict(to: access)
     }
     static func isMetered(_: Request, version _: Int16) -> Bool { true }
@@ -96,7 +96,7 @@ final class Route: Sendable {
             if let access = rules.access {
                 let verdict = access.judge(
                     head, from: connection.peerAddress, at: connection.loop.now
-                ) { Handler.restrict(&request, to: $0) }
+                ) { handler.restrict(&request, to: $0) }
                 switch verdict {
                 case .allowed: break
                 case .partly(let complete): call.completion = complete

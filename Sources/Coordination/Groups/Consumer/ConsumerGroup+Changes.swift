@@ -38,9 +38,9 @@ extension ConsumerGroup {
         }
         var followUp = ConsumerFollowUp(heard: change.member)
         let mustLook = isChanged || seenTopics != context.cluster.topicsChanged
-        if mustLook || patternStates.values.contains(where: { $0.isDue(context) }) {
+        if mustLook || hasDuePattern(for: change.profile, context) {
             let written = draft.records.count
-            followUp.check = matchPatterns(context, &draft)
+            followUp.check = matchPatterns(for: change.profile, context, &draft)
             let hasNewMatches = draft.records.count > written
             let isDifferent = (mustLook || hasNewMatches) && updateTopics(context, &draft)
             if isChanged || hasNewMatches || isDifferent {

@@ -3,7 +3,8 @@ internal import ApusWireProtocol
 
 /// How current a group's list of topics for one pattern is. Offsets are the cluster's `topicsChanged`.
 enum PatternState: Sendable {
-    case matched(Offset, at: MonotonicTime)
+    /// `rules` is the digest of the ACLs that filtered the topics; nil without an authorizer.
+    case matched(Offset, rules: UInt64?, at: MonotonicTime)
     /// Any search from this change on will do. Else a cluster whose topics change all the time
     /// would never have one that is new enough.
     case waiting(since: Offset)
@@ -12,8 +13,8 @@ enum PatternState: Sendable {
     private static let interval: Int64 = 10_000
 
     func isDue(_ context: ConsumerContext) -> Bool {
-        guard case .matched(let topics, let time) = self else { return true }
-        return topics != context.cluster.topicsChanged
+        guard case .matched(let topics, let rules, let time) = self else { return true }
+        return (topics != context.cluster.topicsChanged || rules != context.rulesDigest)
             && context.now.monotonic.milliseconds(since: time) >= Self.interval
     }
 
@@ -24,6 +25,9 @@ enum PatternState: Sendable {
 
 /// Subscriptions by pattern. A heartbeat spends one slice of work on them. What takes longer goes to
 /// the shard's `PatternSearches`. Meanwhile a pattern keeps the topics that it has; a new one has none.
+///
+/// With an authorizer, a pattern matches only the topics that a subscriber may describe. As in Kafka,
+/// the subscribers of one pattern share the result, and the one whose heartbeat finds it due decides.
 extension ConsumerGroup {
     /// Throws for a pattern that is not valid, or that its first search found too expensive.
     func checkPattern(_ text: String, isNew: Bool, _ context: ConsumerContext) throws(Refusal) {
@@ -40,15 +44,24 @@ extension ConsumerGroup {
         }
     }
 
+    /// Whether this member's request has a pattern to match again.
+    func hasDuePattern(for member: ConsumerProfile, _ context: ConsumerContext) -> Bool {
+        patternStates.contains { context.mayMatch($0.key, for: member) && $0.value.isDue(context) }
+    }
+
     /// Writes what new and due patterns match, as far as that is known, and forgets unused ones.
     func matchPatterns(
-        _ context: ConsumerContext, _ draft: inout ConsumerDraft
+        for member: ConsumerProfile, _ context: ConsumerContext, _ draft: inout ConsumerDraft
     ) -> ConsumerTopicCheck {
         draft.forgetUnusedPatterns()
         var check = ConsumerTopicCheck(topics: context.cluster.topicsChanged)
         var budget = PatternSearch.slice
         for pattern in draft.image.usedPatterns.sorted() {
             let (known, state) = (draft.image.patterns[pattern]?.topics, patternStates[pattern])
+            guard context.mayMatch(pattern, for: member) else {
+                check.patterns[pattern] = state ?? .waiting(since: check.topics)
+                continue
+            }
             if known != nil, state?.isDue(context) == false {
                 check.patterns[pattern] = state
                 continue
@@ -61,14 +74,15 @@ extension ConsumerGroup {
                 check.searches.append(pattern)
                 continue
             }
-            if case .topics(let topics) = result.outcome, topics != known {
+            if let topics = context.visibleTopics(of: result.outcome), topics != known {
                 let resolved = ConsumerGroupImage.ResolvedPattern(
                     topics: topics, version: result.topicsChanged, time: context.now.wall)
                 draft.write(.consumerGroup(id, pattern: pattern, resolved: resolved))
             }
             // A pattern that has become too expensive keeps its topics. A new one is refused.
             if draft.image.patterns[pattern] != nil {
-                check.patterns[pattern] = .matched(result.topicsChanged, at: context.now.monotonic)
+                check.patterns[pattern] = .matched(
+                    result.topicsChanged, rules: context.rulesDigest, at: context.now.monotonic)
             }
         }
         return check
@@ -92,6 +106,22 @@ extension ConsumerGroup {
         return search.advance(budget: &budget).map {
             .init(outcome: $0, topicsChanged: context.cluster.topicsChanged)
         }
+    }
+}
+
+extension ConsumerContext {
+    fileprivate var rulesDigest: UInt64? { access?.image.accessRules.digest }
+
+    /// Only a subscriber's rights count for a pattern. A classic member's request does not carry any.
+    fileprivate func mayMatch(_ pattern: String, for member: ConsumerProfile) -> Bool {
+        member.classic == nil
+            && (access == nil || member.subscription.pattern?.exact == pattern.exact)
+    }
+
+    fileprivate func visibleTopics(of outcome: PatternSearch.Outcome) -> [String]? {
+        guard case .topics(let topics) = outcome else { return nil }
+        guard let access else { return topics }
+        return topics.filter { access.allows(.describe, .topic($0)) }
     }
 }
 

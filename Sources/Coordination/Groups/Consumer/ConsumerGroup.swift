@@ -51,6 +51,8 @@ struct ConsumerContext {
     let now: ShardTime
     let searchResults: [String: PatternSearches.Result]
     let isMemoryUsedUp: Bool
+    /// The rights of the client that sent a heartbeat; nil without an authorizer.
+    var access: Access?
 }
 
 /// An answer, the records that must be in the log before it, and what follows once they are.
