@@ -14,7 +14,6 @@
     F(long, SSL_CTX_ctrl, (void *, int, long, void *)) \
     F(int, SSL_CTX_use_certificate, (void *, void *)) \
     F(int, SSL_CTX_use_PrivateKey, (void *, void *)) \
-    F(int, SSL_CTX_check_private_key, (const void *)) \
     F(void, SSL_CTX_set_verify, (void *, int, void *)) \
     F(void *, SSL_CTX_get_cert_store, (const void *)) \
     F(int, SSL_CTX_set_default_verify_paths, (void *)) \
@@ -22,10 +21,11 @@
     F(int, SSL_CTX_set_cipher_list, (void *, const char *)) \
     F(int, SSL_CTX_set_ciphersuites, (void *, const char *)) \
     F(unsigned long long, SSL_CTX_set_options, (void *, unsigned long long)) \
-    F(void *, SSL_CTX_get0_certificate, (const void *)) \
     F(void *, SSL_new, (void *)) \
     F(void, SSL_free, (void *)) \
     F(int, SSL_set_fd, (void *, int)) \
+    F(void, SSL_set_bio, (void *, void *, void *)) \
+    F(int, SSL_do_handshake, (void *)) \
     F(void, SSL_set_accept_state, (void *)) \
     F(void, SSL_set_connect_state, (void *)) \
     F(long, SSL_ctrl, (void *, int, long, void *)) \
@@ -45,14 +45,37 @@
     F(const char *, ERR_reason_error_string, (unsigned long)) \
     F(void *, BIO_new_mem_buf, (const void *, int)) \
     F(int, BIO_free, (void *)) \
-    F(void *, PEM_read_bio_X509, (void *, void *, void *, void *)) \
+    F(int, BIO_new_bio_pair, (void **, size_t, void **, size_t)) \
+    F(void *, OSSL_PROVIDER_try_load, (void *, const char *, int)) \
+    F(int, EVP_Q_digest, (void *, const char *, const char *, const void *, size_t, unsigned char *, size_t *)) \
+    F(void *, PEM_read_bio_X509_AUX, (void *, void *, void *, void *)) \
     F(void *, PEM_read_bio_PrivateKey, (void *, void *, void *, void *)) \
-    F(void *, d2i_PKCS12_bio, (void *, void *)) \
-    F(int, PKCS12_parse, (void *, const char *, void **, void **, void **)) \
+    F(void *, d2i_X509, (void **, const unsigned char **, long)) \
+    F(void *, d2i_AutoPrivateKey, (void **, const unsigned char **, long)) \
+    F(void *, d2i_PKCS12, (void **, const unsigned char **, long)) \
+    F(int, PKCS12_mac_present, (const void *)) \
+    F(int, PKCS12_verify_mac, (void *, const char *, int)) \
+    F(void *, PKCS12_unpack_authsafes, (const void *)) \
+    F(void *, PKCS12_unpack_p7data, (void *)) \
+    F(void *, PKCS12_unpack_p7encdata, (void *, const char *, int)) \
+    F(int, PKCS12_SAFEBAG_get_nid, (const void *)) \
+    F(void *, PKCS12_SAFEBAG_get1_cert, (const void *)) \
+    F(const void *, PKCS12_SAFEBAG_get0_p8inf, (const void *)) \
+    F(const void *, PKCS12_SAFEBAG_get0_safes, (const void *)) \
+    F(void *, PKCS12_decrypt_skey, (const void *, const char *, int)) \
+    F(void *, EVP_PKCS82PKEY, (const void *)) \
+    F(void, PKCS8_PRIV_KEY_INFO_free, (void *)) \
+    F(void, PKCS12_SAFEBAG_free, (void *)) \
+    F(void, PKCS7_free, (void *)) \
     F(void, PKCS12_free, (void *)) \
+    F(void *, OPENSSL_sk_new_null, (void)) \
+    F(int, OPENSSL_sk_push, (void *, const void *)) \
     F(int, OPENSSL_sk_num, (const void *)) \
     F(void *, OPENSSL_sk_value, (const void *, int)) \
-    F(void, OPENSSL_sk_free, (void *)) \
+    F(void, OPENSSL_sk_pop_free, (void *, void (*)(void *))) \
+    F(int, X509_check_private_key, (const void *, const void *)) \
+    F(int, X509_check_issued, (void *, void *)) \
+    F(int, X509_cmp, (const void *, const void *)) \
     F(void, X509_free, (void *)) \
     F(void, EVP_PKEY_free, (void *)) \
     F(int, X509_STORE_add_cert, (void *, void *)) \
@@ -83,13 +106,21 @@ struct openssl {
 // The table. It is filled once `apus_tls_load` has returned NULL.
 const struct openssl *apus_openssl(void);
 
+// OpenSSL's stacks of what a store holds, in the order in which it was added.
+struct apus_store {
+    void *keys;
+    void *certificates;
+};
+
 enum {
     SSL_OP_NO_TICKET_ = 1 << 14,
     SSL_CTRL_MODE_ = 33,
     SSL_CTRL_SET_SESS_CACHE_MODE_ = 44,
     SSL_CTRL_CLEAR_MODE_ = 78,
     SSL_CTRL_SET_TLSEXT_HOSTNAME_ = 55,
+    SSL_CTRL_CHAIN_ = 88,
     SSL_CTRL_CHAIN_CERT_ = 89,
+    SSL_CTRL_SET_DH_AUTO_ = 118,
     SSL_CTRL_SET_MIN_PROTO_VERSION_ = 123,
     SSL_CTRL_SET_MAX_PROTO_VERSION_ = 124,
     // Partial writes, and a buffer that may move between two tries.
@@ -119,6 +150,10 @@ enum {
     X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY_ = 20,
     X509_V_ERR_HOSTNAME_MISMATCH_ = 62,
     X509_V_ERR_IP_ADDRESS_MISMATCH_ = 64,
+    NID_KEY_BAG_ = 150,
+    NID_SHROUDED_KEY_BAG_ = 151,
+    NID_CERT_BAG_ = 152,
+    NID_SAFE_CONTENTS_BAG_ = 155,
     RSA_PKCS1_PSS_PADDING_ = 6,
     RSA_PSS_SALTLEN_DIGEST_ = -1,
 };

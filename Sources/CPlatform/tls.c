@@ -43,112 +43,8 @@ const struct openssl *apus_openssl(void) { return &ssl; }
 
 // MARK: Certificates
 
-// Never asks at the terminal: without a password there is none.
-static int give_password(char *buffer, int size, int writing, void *password) {
-    (void)writing;
-    size_t length = password ? strlen(password) : 0;
-    if (length > (size_t)size) return 0;
-    if (length > 0) memcpy(buffer, password, length);
-    return (int)length;
-}
-
-static void *reader(struct apus_tls_bytes bytes) {
-    return bytes.length > INT_MAX ? NULL : ssl.BIO_new_mem_buf(bytes.data, (int)bytes.length);
-}
-
-static const char *use_identity(void *context, void *certificate, void *key) {
-    if (ssl.SSL_CTX_use_certificate(context, certificate) != 1) return "the certificate cannot be used";
-    if (ssl.SSL_CTX_use_PrivateKey(context, key) != 1 || ssl.SSL_CTX_check_private_key(context) != 1)
-        return "the private key does not belong to the certificate";
-    return NULL;
-}
-
-static const char *use_pkcs12(void *context, const struct apus_tls_settings *settings) {
-    void *bio = reader(settings->identity), *key = NULL, *certificate = NULL, *others = NULL;
-    void *store = bio ? ssl.d2i_PKCS12_bio(bio, NULL) : NULL;
-    const char *problem = "it is no PKCS#12 store";
-    if (store) {
-        problem = "the PKCS#12 store cannot be opened with this password";
-        if (ssl.PKCS12_parse(store, settings->password, &key, &certificate, &others) == 1)
-            problem = key && certificate ? use_identity(context, certificate, key)
-                                         : "the PKCS#12 store holds no private key with its certificate";
-    }
-    for (int index = 0; others && index < ssl.OPENSSL_sk_num(others); index++) {
-        void *other = ssl.OPENSSL_sk_value(others, index);
-        if (!problem) ssl.SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT_, 1, other);
-        ssl.X509_free(other);
-    }
-    if (others) ssl.OPENSSL_sk_free(others);
-    if (key) ssl.EVP_PKEY_free(key);
-    if (certificate) ssl.X509_free(certificate);
-    if (store) ssl.PKCS12_free(store);
-    if (bio) ssl.BIO_free(bio);
-    return problem;
-}
-
-static const char *use_pem(void *context, const struct apus_tls_settings *settings) {
-    struct apus_tls_bytes key_text = settings->key.length ? settings->key : settings->identity;
-    void *bio = reader(settings->identity), *key_bio = reader(key_text);
-    void *password = (void *)settings->password;
-    void *certificate =
-        bio ? ssl.PEM_read_bio_X509(bio, NULL, (void *)give_password, password) : NULL;
-    void *key =
-        key_bio ? ssl.PEM_read_bio_PrivateKey(key_bio, NULL, (void *)give_password, password) : NULL;
-    const char *problem = !certificate ? "no certificate (-----BEGIN CERTIFICATE-----) is in it"
-                          : !key       ? "no private key can be read with this password"
-                                       : use_identity(context, certificate, key);
-    // The rest of the chain follows the certificate itself.
-    void *other;
-    while (!problem && (other = ssl.PEM_read_bio_X509(bio, NULL, (void *)give_password, password))) {
-        ssl.SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT_, 1, other);
-        ssl.X509_free(other);
-    }
-    if (key) ssl.EVP_PKEY_free(key);
-    if (certificate) ssl.X509_free(certificate);
-    if (key_bio) ssl.BIO_free(key_bio);
-    if (bio) ssl.BIO_free(bio);
-    return problem;
-}
-
-// Takes over `certificate`.
-static int trust_one(void *context, void *certificate, int is_server) {
-    int taken = ssl.X509_STORE_add_cert(ssl.SSL_CTX_get_cert_store(context), certificate) == 1;
-    // Clients are told whose certificates are taken.
-    if (taken && is_server) ssl.SSL_CTX_add_client_CA(context, certificate);
-    ssl.X509_free(certificate);
-    return taken;
-}
-
-static const char *trust(void *context, const struct apus_tls_settings *settings) {
-    if (settings->trusted.length == 0) {
-        ssl.SSL_CTX_set_default_verify_paths(context);
-        return NULL;
-    }
-    // As in Java, every certificate in the store is trusted, whether or not it is a root.
-    ssl.X509_STORE_set_flags(ssl.SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN_);
-    int count = 0;
-    void *bio = reader(settings->trusted), *certificate;
-    if (bio && settings->trusted_is_pkcs12) {
-        void *key = NULL, *own = NULL, *others = NULL, *store = ssl.d2i_PKCS12_bio(bio, NULL);
-        if (store && ssl.PKCS12_parse(store, settings->trusted_password, &key, &own, &others) == 1) {
-            if (own) count += trust_one(context, own, settings->is_server);
-            for (int index = 0; others && index < ssl.OPENSSL_sk_num(others); index++)
-                count += trust_one(context, ssl.OPENSSL_sk_value(others, index), settings->is_server);
-            if (others) ssl.OPENSSL_sk_free(others);
-            if (key) ssl.EVP_PKEY_free(key);
-        }
-        if (store) ssl.PKCS12_free(store);
-    } else if (bio) {
-        while ((certificate = ssl.PEM_read_bio_X509(bio, NULL, (void *)give_password, NULL)))
-            count += trust_one(context, certificate, settings->is_server);
-    }
-    if (bio) ssl.BIO_free(bio);
-    return count ? NULL : "the trust store holds no certificate that can be read";
-}
-
-// Returns NULL if there is no certificate or it is valid now. Else `text`, which says why it is not.
+// Returns NULL if the certificate is valid now. Else `text`, which says why it is not.
 static const char *check_dates(const void *certificate, char *text, size_t size) {
-    if (!certificate) return NULL;
     const void *start = ssl.X509_get0_notBefore(certificate), *end = ssl.X509_get0_notAfter(certificate);
     struct tm date;
     if (ssl.X509_cmp_current_time(end) < 0 && ssl.ASN1_TIME_to_tm(end, &date) == 1)
@@ -160,10 +56,108 @@ static const char *check_dates(const void *certificate, char *text, size_t size)
     return text;
 }
 
+// Returns `text`, which is `what` and OpenSSL's reason for the last failure.
+static const char *with_reason(const char *what, char *text, size_t size) {
+    const char *reason = ssl.ERR_reason_error_string(ssl.ERR_get_error());
+    snprintf(text, size, "%s (%s)", what, reason ? reason : "no reason given");
+    return text;
+}
+
+// Sends the issuers of `certificate` with it, nearest first. A store may also hold unrelated certificates.
+static void add_issuers(void *context, void *certificate, const void *candidates) {
+    enum { LONGEST_CHAIN = 16 };
+    void *chain[LONGEST_CHAIN] = {certificate};
+    int length = 1;
+    for (int link = 0; link < length; link++) {
+        for (int index = 0; index < ssl.OPENSSL_sk_num(candidates) && length < LONGEST_CHAIN; index++) {
+            void *candidate = ssl.OPENSSL_sk_value(candidates, index);
+            int belongs = ssl.X509_check_issued(candidate, chain[link]) == 0;
+            for (int known = 0; belongs && known < length; known++)
+                belongs = ssl.X509_cmp(candidate, chain[known]) != 0;
+            if (!belongs) continue;
+            chain[length++] = candidate;
+            ssl.SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT_, 1, candidate);
+        }
+    }
+}
+
+static const char *use_key(void *context, void *key, const void *certificates, char *text, size_t size) {
+    for (int index = 0; index < ssl.OPENSSL_sk_num(certificates); index++) {
+        void *certificate = ssl.OPENSSL_sk_value(certificates, index);
+        if (ssl.X509_check_private_key(certificate, key) != 1) continue;
+        if (check_dates(certificate, text, size)) return text;
+        ssl.ERR_clear_error();
+        if (ssl.SSL_CTX_use_certificate(context, certificate) != 1 || ssl.SSL_CTX_use_PrivateKey(context, key) != 1)
+            return with_reason("the certificate cannot be used", text, size);
+        ssl.SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_, 1, NULL);
+        add_issuers(context, certificate, certificates);
+        return NULL;
+    }
+    return "the private key does not belong to the certificate";
+}
+
+// One usable key is enough. OpenSSL keeps the last of each algorithm, so this goes backwards to prefer the first.
+static const char *use_identity(void *context, const struct apus_store *store, char *text, size_t size) {
+    if (ssl.OPENSSL_sk_num(store->certificates) < 1) return "the key store holds no certificate";
+    const char *problem = "the key store holds no private key";
+    int usable = 0;
+    for (int index = ssl.OPENSSL_sk_num(store->keys) - 1; index >= 0; index--) {
+        problem = use_key(context, ssl.OPENSSL_sk_value(store->keys, index), store->certificates, text, size);
+        if (!problem) usable++;
+    }
+    return usable ? NULL : problem;
+}
+
+static const char *trust(void *context, const struct apus_tls_settings *settings) {
+    if (!settings->trusted) {
+        ssl.SSL_CTX_set_default_verify_paths(context);
+        return NULL;
+    }
+    void *authorities = ssl.SSL_CTX_get_cert_store(context);
+    // As in Java, every certificate in the store is trusted, whether or not it is a root.
+    ssl.X509_STORE_set_flags(authorities, X509_V_FLAG_PARTIAL_CHAIN_);
+    int count = ssl.OPENSSL_sk_num(settings->trusted->certificates);
+    for (int index = 0; index < count; index++) {
+        void *certificate = ssl.OPENSSL_sk_value(settings->trusted->certificates, index);
+        if (ssl.X509_STORE_add_cert(authorities, certificate) != 1)
+            return "a certificate of the trust store cannot be used";
+        // Clients are told whose certificates are taken.
+        if (settings->is_server) ssl.SSL_CTX_add_client_CA(context, certificate);
+    }
+    return count > 0 ? NULL : "the trust store holds no certificate";
+}
+
 // MARK: Contexts
 
-static const char *fill(void *context, const struct apus_tls_settings *settings) {
+// Lets a client in memory offer every version and suite. If the server refuses that, it would refuse everybody.
+static const char *check_handshake(void *context, char *text, size_t size) {
+    void *lenient = ssl.SSL_CTX_new(ssl.TLS_client_method()), *near = NULL, *far = NULL;
+    if (lenient) {
+        ssl.SSL_CTX_set_cipher_list(lenient, "ALL:COMPLEMENTOFALL:@SECLEVEL=0");
+        ssl.SSL_CTX_set_ciphersuites(
+            lenient, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:"
+                     "TLS_AES_128_CCM_SHA256:TLS_AES_128_CCM_8_SHA256");
+    }
+    void *client = lenient ? ssl.SSL_new(lenient) : NULL, *server = ssl.SSL_new(context);
     const char *problem = NULL;
+    if (client && server && ssl.BIO_new_bio_pair(&near, 0, &far, 0) == 1) {
+        ssl.SSL_set_bio(client, near, near);
+        ssl.SSL_set_bio(server, far, far);
+        ssl.SSL_set_connect_state(client);
+        ssl.SSL_set_accept_state(server);
+        ssl.SSL_do_handshake(client);
+        ssl.ERR_clear_error();
+        if (ssl.SSL_get_error(server, ssl.SSL_do_handshake(server)) == SSL_ERROR_SSL_)
+            problem = with_reason(
+                "no client could connect: the key's algorithm fits none of ssl.cipher.suites", text, size);
+    }
+    ssl.SSL_free(server);
+    ssl.SSL_free(client);
+    ssl.SSL_CTX_free(lenient);
+    return problem;
+}
+
+static const char *fill(void *context, const struct apus_tls_settings *settings, char *text, size_t size) {
     ssl.SSL_CTX_ctrl(context, SSL_CTRL_MODE_, SSL_MODES_, NULL);
     // Else a peer that sends nothing but handshakes would keep the event loop for itself.
     ssl.SSL_CTX_ctrl(context, SSL_CTRL_CLEAR_MODE_, SSL_MODE_AUTO_RETRY_, NULL);
@@ -173,9 +167,10 @@ static const char *fill(void *context, const struct apus_tls_settings *settings)
         return "none of the cipher suites for TLS 1.2 is known to OpenSSL";
     if (settings->suites && ssl.SSL_CTX_set_ciphersuites(context, settings->suites) != 1)
         return "none of the cipher suites for TLS 1.3 is known to OpenSSL";
-    if (settings->identity.length > 0)
-        problem = settings->identity_is_pkcs12 ? use_pkcs12(context, settings)
-                                               : use_pem(context, settings);
+    // DHE suites need parameters. They cost a server much time, so they work only if suites are named.
+    if (settings->ciphers) ssl.SSL_CTX_ctrl(context, SSL_CTRL_SET_DH_AUTO_, 1, NULL);
+    const char *problem = settings->identity ? use_identity(context, settings->identity, text, size) : NULL;
+    if (!problem && settings->identity && settings->is_server) problem = check_handshake(context, text, size);
     if (problem) return problem;
     int verifies = !settings->is_server || settings->client_certificate > 0;
     if (!verifies) return NULL;
@@ -194,10 +189,9 @@ void *apus_tls_make_context(
     ssl.ERR_clear_error();
     void *context =
         ssl.SSL_CTX_new(settings->is_server ? ssl.TLS_server_method() : ssl.TLS_client_method());
-    const char *reason = context ? fill(context, settings) : "OpenSSL makes no context";
-    char dates[128];
-    if (!reason) reason = check_dates(ssl.SSL_CTX_get0_certificate(context), dates, sizeof dates);
-    // What it has met on the way to the end of a PEM file is no error of a later call.
+    char text[200];
+    const char *reason = context ? fill(context, settings, text, sizeof text) : "OpenSSL makes no context";
+    // Errors left by certificates that did not match must not be blamed on a later call.
     ssl.ERR_clear_error();
     if (!reason) return context;
     snprintf(problem, problem_size, "%s", reason);

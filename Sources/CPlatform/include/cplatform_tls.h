@@ -14,20 +14,41 @@ struct apus_tls_bytes {
     size_t length;
 };
 
-// How one side presents itself and what it expects of the other. Files are given by content: PEM, or PKCS#12
-// where `..._is_pkcs12` is 1.
+// Private keys and certificates that have been read. Needs `apus_tls_load`. NULL where there is no memory.
+struct apus_store;
+struct apus_store *apus_store_make(void);
+void apus_store_free(struct apus_store *store);
+
+// Each adds one item, in DER or as one PEM block, and returns 0 if it cannot be read. `password` may be NULL.
+int apus_store_add_certificate(struct apus_store *store, struct apus_tls_bytes item, int is_pem);
+int apus_store_add_key(struct apus_store *store, struct apus_tls_bytes item, int is_pem, const char *password);
+
+// Adds the certificates of a PKCS#12 file, and its keys if `wants_keys` is 1. Keys are decrypted with
+// `key_password` or else with `password`. Both may be NULL.
+int apus_store_add_pkcs12(
+    struct apus_store *store, struct apus_tls_bytes file, const char *password, int wants_keys,
+    const char *key_password);
+
+// What `apus_store_add_pkcs12` returns.
+enum {
+    APUS_STORE_READ,
+    APUS_STORE_MALFORMED,
+    APUS_STORE_WRONG_PASSWORD,
+    APUS_STORE_WRONG_KEY_PASSWORD,
+    // The password is right, but OpenSSL lacks the cipher.
+    APUS_STORE_UNKNOWN_CIPHER,
+};
+
+// Writes 20 bytes. Returns 0 if OpenSSL offers no SHA-1. Needs `apus_tls_load`.
+int apus_sha1(const unsigned char *message, size_t length, unsigned char *digest);
+
+// How one side presents itself and what it expects of the other. The caller keeps the stores.
 struct apus_tls_settings {
     int is_server;
-    // Empty where this side shows no certificate.
-    struct apus_tls_bytes identity;
-    int identity_is_pkcs12;
-    // PEM; empty where it lies within `identity`.
-    struct apus_tls_bytes key;
-    const char *password;
-    // Whom to believe; empty for those that the system does.
-    struct apus_tls_bytes trusted;
-    int trusted_is_pkcs12;
-    const char *trusted_password;
+    // NULL if this side shows no certificate.
+    struct apus_store *identity;
+    // NULL for the system's authorities.
+    struct apus_store *trusted;
     // A server's: 0 asks for no certificate, 1 takes one, 2 wants one.
     int client_certificate;
     // 0x0303 for TLS 1.2, 0x0304 for TLS 1.3.

@@ -8,50 +8,23 @@ enum DistinguishedName {
         "0.9.2342.19200300.100.1.25": "DC",
     ]
 
-    private struct Malformed: Error {}
-
-    private struct Element {
-        let tag: UInt8
-        let content: ArraySlice<UInt8>
-        /// With tag and length.
-        let encoded: ArraySlice<UInt8>
-    }
-
     /// A name that is not DER is written in hexadecimal, so it cannot pass for another user's.
     static func text(of der: [UInt8]) -> String {
         do {
-            let sets = try elements(der[...]).flatMap { try elements($0.content) }
+            let sets = try DERElement.all(in: der[...]).flatMap {
+                try DERElement.all(in: $0.content)
+            }
             return try sets.reversed()
-                .map { try elements($0.content).map(attribute).joined(separator: "+") }
+                .map { try DERElement.all(in: $0.content).map(attribute).joined(separator: "+") }
                 .joined(separator: ",")
         } catch {
             return hexadecimal(der[...])
         }
     }
 
-    private static func elements(_ bytes: ArraySlice<UInt8>) throws -> [Element] {
-        var (found, rest) = ([Element](), bytes)
-        while let tag = rest.popFirst() {
-            let start = rest.startIndex - 1
-            guard var length = rest.popFirst().map({ Int($0) }) else { throw Malformed() }
-            if length >= 0x80 {
-                let digits = length - 0x80
-                guard (1...3).contains(digits), digits <= rest.count else { throw Malformed() }
-                length = rest.prefix(digits).reduce(0) { $0 << 8 | Int($1) }
-                rest.removeFirst(digits)
-            }
-            guard length <= rest.count else { throw Malformed() }
-            let content = rest.prefix(length)
-            found.append(
-                Element(tag: tag, content: content, encoded: bytes[start..<content.endIndex]))
-            rest.removeFirst(length)
-        }
-        return found
-    }
-
-    private static func attribute(_ pair: Element) throws -> String {
-        let parts = try elements(pair.content)
-        guard parts.count == 2 else { throw Malformed() }
+    private static func attribute(_ pair: DERElement) throws -> String {
+        let parts = try DERElement.all(in: pair.content)
+        guard parts.count == 2 else { throw DERElement.Malformed() }
         let type = try identifier(parts[0].content)
         if let keyword = keywords[type], let value = string(parts[1]) {
             return "\(keyword)=\(escaped(value))"
@@ -64,7 +37,7 @@ enum DistinguishedName {
         var arcs: [UInt128] = []
         var number: UInt128 = 0
         for byte in bytes {
-            guard number.leadingZeroBitCount >= 7 else { throw Malformed() }
+            guard number.leadingZeroBitCount >= 7 else { throw DERElement.Malformed() }
             number = number << 7 | UInt128(byte & 0x7f)
             if byte >= 0x80 { continue }
             if arcs.isEmpty {
@@ -77,7 +50,7 @@ enum DistinguishedName {
         return arcs.map { String($0) }.joined(separator: ".")
     }
 
-    private static func string(_ value: Element) -> String? {
+    private static func string(_ value: DERElement) -> String? {
         let bytes = value.content
         switch value.tag {
         case 12, 19, 22, 27:  // UTF8String, PrintableString, IA5String, GeneralString

@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 internal import CApusPlatform
 internal import Synchronization
 
@@ -56,65 +55,31 @@ package final class TLSContext: Sendable {
     private static func make(
         _ settings: TLSSettings
     ) throws(TLSUnavailable) -> UnsafeMutableRawPointer {
-        let (identity, trusted) = (settings.identity, settings.trusted)
-        let contents = [
-            identity?.content ?? .empty, settings.privateKey ?? .empty, trusted?.content ?? .empty,
-        ]
-        // Each text lives as long as the call.
-        let texts = [
-            identity?.password, trusted?.password, settings.ciphers, settings.suites,
-        ].map { text in text.map { Array($0.utf8) + [0] } }
+        let identity = try settings.identity.map { store throws(TLSUnavailable) in
+            try OpenedStore(keyStore: store, privateKey: settings.privateKey)
+        }
+        let trusted =
+            settings.verifiesPeer ? try settings.trusted.map(OpenedStore.init(trustStore:)) : nil
+        var all = unsafe apus_tls_settings()
+        unsafe all.is_server = settings.isServer ? 1 : 0
+        unsafe all.identity = identity?.handle
+        unsafe all.trusted = trusted?.handle
+        unsafe all.client_certificate = settings.clientCertificate.rawValue
+        unsafe all.oldest_version = settings.versions.lowerBound.rawValue
+        unsafe all.newest_version = settings.versions.upperBound.rawValue
         var problem = [CChar](repeating: 0, count: 256)
-        let context = unsafe withPointers(contents, texts) { contents, texts in
-            var all = unsafe apus_tls_settings()
-            unsafe all.is_server = settings.isServer ? 1 : 0
-            unsafe all.identity = contents[0]
-            unsafe all.identity_is_pkcs12 = identity?.isPKCS12 == true ? 1 : 0
-            unsafe all.key = contents[1]
-            unsafe all.password = texts[0]
-            unsafe all.trusted = contents[2]
-            unsafe all.trusted_is_pkcs12 = trusted?.isPKCS12 == true ? 1 : 0
-            unsafe all.trusted_password = texts[1]
-            unsafe all.client_certificate = settings.clientCertificate.rawValue
-            unsafe all.oldest_version = settings.versions.lowerBound.rawValue
-            unsafe all.newest_version = settings.versions.upperBound.rawValue
-            unsafe all.ciphers = texts[2]
-            unsafe all.suites = texts[3]
-            return unsafe apus_tls_make_context(&all, &problem, problem.count)
+        // The stores and texts live as long as the call.
+        defer { withExtendedLifetime((identity, trusted)) {} }
+        let context = unsafe settings.ciphers.withCStringOrNull { ciphers in
+            unsafe settings.suites.withCStringOrNull { suites in
+                unsafe all.ciphers = ciphers
+                unsafe all.suites = suites
+                return unsafe apus_tls_make_context(&all, &problem, problem.count)
+            }
         }
         if let context = unsafe context { return unsafe context }
         let reason = problem.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         throw TLSUnavailable(String(decoding: reason, as: UTF8.self))
-    }
-
-    /// Lends the memory of all of them at once.
-    private static func withPointers<Result>(
-        _ contents: [Bytes], _ texts: [[UInt8]?],
-        _ body: ([apus_tls_bytes], [UnsafePointer<CChar>?]) -> Result
-    ) -> Result {
-        func lendTexts(
-            _ rest: ArraySlice<[UInt8]?>, _ lent: [UnsafePointer<CChar>?],
-            _ memory: [apus_tls_bytes]
-        ) -> Result {
-            guard let next = rest.first else { return unsafe body(memory, lent) }
-            guard let text = next else {
-                return unsafe lendTexts(rest.dropFirst(), lent + [nil], memory)
-            }
-            return unsafe text.withUnsafeBufferPointer { buffer in
-                unsafe buffer.withMemoryRebound(to: CChar.self) { text in
-                    unsafe lendTexts(rest.dropFirst(), lent + [text.baseAddress], memory)
-                }
-            }
-        }
-        func lendContents(_ rest: ArraySlice<Bytes>, _ lent: [apus_tls_bytes]) -> Result {
-            guard let next = rest.first else { return unsafe lendTexts(texts[...], [], lent) }
-            return unsafe next.withUnsafeBytes { memory in
-                unsafe lendContents(
-                    rest.dropFirst(),
-                    lent + [apus_tls_bytes(data: memory.baseAddress, length: memory.count)])
-            }
-        }
-        return unsafe lendContents(contents[...], [])
     }
 
     func open(_ socket: CInt, host: String) -> TLSSession? {

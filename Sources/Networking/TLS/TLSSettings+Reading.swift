@@ -13,18 +13,37 @@ extension TLSSettings.Store {
             }
             content = try files.readAll(path, limit: 16 << 20)
             if content.isEmpty { throw TLSUnavailable("\(path) is empty") }
-        } catch { throw TLSUnavailable("\(error); name a PEM or PKCS#12 file") }
+        } catch { throw TLSUnavailable("\(error); name a PEM or PKCS#12 file, or a JKS store") }
         self.init(content: content, password: password)
-        if isJavaKeyStore {
-            throw TLSUnavailable(
-                "\(path) is a JKS store, which is not supported; convert it: keytool "
-                    + "-importkeystore -srckeystore \(path) -destkeystore \(path).p12 "
-                    + "-deststoretype PKCS12")
-        }
     }
 }
 
 extension TLSSettings {
+    /// Takes Kafka's `ssl.*` settings, and reads the files that they name. Blocks.
+    ///
+    /// - Parameter setting: the value for a name such as `ssl.keystore.location`, if it is set.
+    package init(isServer: Bool, files: any FileSystem, _ setting: (String) -> String?)
+        throws(TLSUnavailable)
+    {
+        func text(_ name: String) -> String? { setting(name).flatMap { $0.isEmpty ? nil : $0 } }
+        func store(_ location: String, or inline: String) throws(TLSUnavailable) -> Store? {
+            if let pem = text(inline) { return Store(content: Bytes(pem)) }
+            guard let path = text(location) else { return nil }
+            return try Store(at: path, files)
+        }
+        self.init(isServer: isServer)
+        identity = try store("ssl.keystore.location", or: "ssl.keystore.certificate.chain")
+        identity?.password = text("ssl.keystore.password")
+        identity?.keyPassword = text("ssl.key.password")
+        privateKey = try store("ssl.key.location", or: "ssl.keystore.key")?.content
+        trusted = try store("ssl.truststore.location", or: "ssl.truststore.certificates")
+        trusted?.password = text("ssl.truststore.password")
+        // Kafka turns the check off by an empty value, librdkafka by "none".
+        checksHost = !["", "none"].contains(
+            setting("ssl.endpoint.identification.algorithm")?.lowercased())
+        try limit(toVersions: text("ssl.enabled.protocols"), suites: text("ssl.cipher.suites"))
+    }
+
     /// Takes over `ssl.enabled.protocols` and `ssl.cipher.suites`. Where suites are named, a version without one is not spoken.
     package mutating func limit(toVersions named: String?, suites all: String?)
         throws(TLSUnavailable)

@@ -1,23 +1,18 @@
 package import ApusPrimitives
 
 /// How one side of a TLS connection presents itself, and what it expects of the other (`ssl.*`).
-package struct TLSSettings: Sendable, Unprintable {
-    /// Certificates and private keys as their files have them: PEM, or a PKCS#12 store.
-    package struct Store: Sendable, Unprintable {
+package struct TLSSettings: Equatable, Sendable, Unprintable {
+    /// Certificates and private keys as their files have them: PEM, PKCS#12 or JKS.
+    package struct Store: Equatable, Sendable, Unprintable {
         package var content: Bytes
         package var password: String?
+        /// For private keys. `password` is tried after it.
+        package var keyPassword: String?
 
-        package init(content: Bytes, password: String? = nil) {
+        package init(content: Bytes, password: String? = nil, keyPassword: String? = nil) {
             self.content = content
             self.password = password
-        }
-
-        /// A PKCS#12 store is a sequence of ASN.1, PEM is text.
-        var isPKCS12: Bool { content.count > 0 && content[0] == 0x30 }
-
-        /// Java's own form, which nothing but Java reads: it begins so.
-        package var isJavaKeyStore: Bool {
-            content.count >= 4 && content.load(at: 0, as: UInt32.self) == 0xfeed_feed
+            self.keyPassword = keyPassword
         }
     }
 
@@ -46,6 +41,8 @@ package struct TLSSettings: Sendable, Unprintable {
     package var checksHost = true
 
     package init(isServer: Bool) { self.isServer = isServer }
+
+    var verifiesPeer: Bool { !isServer || clientCertificate != .none }
 }
 
 /// Holds keys or passwords, so printing or dumping it shows nothing.

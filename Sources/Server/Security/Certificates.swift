@@ -51,7 +51,7 @@ final class Certificates: Sendable {
             var last = loaded.last.withLock { $0 }
             do {
                 let settings = try values.tlsSettings(of: loaded.side, world.files)
-                if settings.stores != last.settings.stores {
+                if settings != last.settings {
                     try loaded.context.reload(settings)
                     world.log(.info, "\(name) has new certificates")
                 }
@@ -67,34 +67,15 @@ final class Certificates: Sendable {
     }
 }
 
-extension TLSSettings {
-    fileprivate var stores: [Bytes?] { [identity?.content, privateKey, trusted?.content] }
-}
-
 extension ConfigurationValues {
     fileprivate func tlsSettings(of side: Certificates.Side, _ files: any FileSystem) throws
         -> TLSSettings
     {
-        func text(_ setting: String) -> String? { self.text(setting, of: side.listener) }
-        func store(_ path: String?, _ inline: String?, _ password: String?) throws -> TLSSettings
-            .Store?
-        {
-            if let inline, !inline.isEmpty {
-                return .init(content: Bytes(inline), password: password)
-            }
-            return try path.map { try .init(at: $0, password: password, files) }
+        var settings = try TLSSettings(isServer: side.isServer, files: files) {
+            text($0, of: side.listener)
         }
-        var settings = TLSSettings(isServer: side.isServer)
-        settings.checksHost = text("ssl.endpoint.identification.algorithm") != ""
-        settings.identity = try store(
-            text("ssl.keystore.location"), text("ssl.keystore.certificate.chain"),
-            text("ssl.keystore.password") ?? text("ssl.key.password"))
-        settings.privateKey = text("ssl.keystore.key").map { Bytes($0) }
-        settings.trusted = try store(
-            text("ssl.truststore.location"), text("ssl.truststore.certificates"),
-            text("ssl.truststore.password"))
         settings.clientCertificate =
-            switch text("ssl.client.auth") {
+            switch text("ssl.client.auth", of: side.listener)?.lowercased() {
             case "required": .required
             case "requested": .requested
             default: .none
@@ -105,9 +86,6 @@ extension ConfigurationValues {
                 "ssl.client.auth requires a truststore: set ssl.truststore.location"
             )
         }
-        try settings.limit(
-            toVersions: text("ssl.enabled.protocols"), suites: text("ssl.cipher.suites"))
         return settings
     }
-
 }
