@@ -57,7 +57,7 @@ final class Housekeeping: Sendable {
                 isRetryDue.store(false, ordering: .relaxed)
                 if isStopped.load(ordering: .relaxed) { return }
                 _ = storage.world.background.submit(to: .maintenance) { [self] in
-                    publication.retry()
+                    if !isStopped.load(ordering: .relaxed) { publication.retry() }
                 }
             }
         }
