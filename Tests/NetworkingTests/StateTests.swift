@@ -63,6 +63,17 @@ struct StateTests {
         #expect(assembler.received(294)?.array == pattern(300))
     }
 
+    @Test("a long frame limits the read-ahead for three more frames, and no longer")
+    func recentLength() {
+        var assembler = FrameAssembler()
+        let lengths = [40_000, 10, 20, 30, 5].map { length in
+            var cursor = 0
+            _ = assembler.next(from: Bytes(framed(pattern(length))), at: &cursor, limit: .max)
+            return assembler.recentLength
+        }
+        #expect(lengths == [40_000, 40_000, 40_000, 30, 30])
+    }
+
     @Test("a long frame takes memory as it comes, and comes out whole")
     func growingMemory() throws {
         let block = Bytes(pattern(64 << 10))

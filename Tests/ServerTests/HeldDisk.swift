@@ -18,6 +18,8 @@ final class HeldDisk: FileSystem {
     private let isFull = Atomic<Bool>(false)
     fileprivate let refusedWrites = Atomic<Int>(0)
     let syncs = Atomic<Int>(0)
+    /// Both get each path, of any partition, before the call is made.
+    let (openedFiles, newDirectories) = (Hook(), Hook())
 
     /// - Parameter partition: the name of the partition's directory.
     init(holding partition: String) { self.partition = partition }
@@ -70,6 +72,7 @@ final class HeldDisk: FileSystem {
     }
 
     func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
+        openedFiles.report(path)
         let isOfPartition = path.contains("/\(partition)/")
         if isOfPartition, path.hasSuffix(".tmp"), isFull.load(ordering: .acquiring) {
             throw FileError(operation: "open", path: path, code: ENOSPC)
@@ -78,7 +81,10 @@ final class HeldDisk: FileSystem {
         guard isOfPartition, path.hasSuffix(".log") else { return file }
         return HeldFile(inner: file, disk: self)
     }
-    func createDirectory(_ path: String) throws(FileError) { try inner.createDirectory(path) }
+    func createDirectory(_ path: String) throws(FileError) {
+        newDirectories.report(path)
+        try inner.createDirectory(path)
+    }
     func list(_ path: String) throws(FileError) -> [String] { try inner.list(path) }
     func attributes(_ path: String) throws(FileError) -> FileAttributes? {
         try inner.attributes(path)

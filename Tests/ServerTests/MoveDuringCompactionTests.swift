@@ -1,32 +1,13 @@
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
-import Synchronization
 import Testing
-
-/// The machine's background threads, where the test itself runs compaction and moves.
-private final class SteppedCleaning: BackgroundWork {
-    private let inner = BackgroundThreads()
-    private let jobs = Mutex<[@Sendable () -> Void]>([])
-
-    func submit(to lane: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
-        guard lane == .cleaning else { return inner.submit(to: lane, job) }
-        jobs.withLock { $0.append(job) }
-        return true
-    }
-
-    /// Waits for the next job, and returns it.
-    func next() throws -> @Sendable () -> Void {
-        try eventually { jobs.withLock { !$0.isEmpty } }
-        return jobs.withLock { $0.removeFirst() }
-    }
-}
 
 @Suite("A replica moves to another directory during compaction")
 struct MoveDuringCompactionTests {
     @Test("tombstones begin to expire only after it has moved")
     func tombstones() throws {
-        let background = SteppedCleaning()
+        let background = SteppedLane(.cleaning)
         let fixture = try BrokerFixture(["log.cleaner.enable=false"], background: background)
         let directories = ["data", "second"].map { "\(fixture.directory)/\($0)" }
         try fixture.restart(with: [
