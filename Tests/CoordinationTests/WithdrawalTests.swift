@@ -36,6 +36,19 @@ struct WithdrawalTests {
         #expect(try scenario.partition("t").leader == BrokerID(1))
     }
 
+    @Test("min.insync.replicas holds members back without eligible leader replicas too")
+    func minimumWithoutEligibleLeaders() throws {
+        var scenario = try Scenario(brokers: 3)
+        var topic = Scenario.topic("t", assignments: [(0, [0, 1, 2])])
+        var setting = CreateTopicsRequest.CreatableTopicConfig()
+        (setting.name, setting.value) = ("min.insync.replicas", "2")
+        topic.configs = [setting]
+        scenario.create(topic)
+        try #require(!scenario.image.hasEligibleLeaders)
+        #expect(try withdraw(0, in: &scenario) == .noError)
+        #expect(try withdraw(2, in: &scenario) == .invalidRequest)
+    }
+
     @Test("a late request does not remove a replica that has rejoined")
     func lateRequest() throws {
         var scenario = try cluster()

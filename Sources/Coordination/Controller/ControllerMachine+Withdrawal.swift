@@ -20,11 +20,17 @@ extension AlterPartitionRequest.PartitionData {
 extension MetadataImage {
     /// Whether a member may leave the in-sync set: enough others remain to lead and to satisfy acks=all.
     /// Otherwise its leaving would not help producers, and could hurt consumers.
+    ///
+    /// - Parameter brokerMinimum: the broker's own `min.insync.replicas`, for a topic and a cluster that
+    ///   set none. Only the broker knows it.
     package func mayWithdraw(
-        _ broker: BrokerID, from partition: PartitionImage, of topic: TopicID
+        _ broker: BrokerID, from partition: PartitionImage, of topic: TopicID,
+        brokerMinimum: Int = 1
     ) -> Bool {
         let others = partition.isr.count { $0 != broker && isAble($0, for: partition) }
-        return partition.isr.contains(broker) && others >= max(minimumInSync(of: topic) ?? 1, 1)
+        let minimum =
+            minimumInSync(of: topic) ?? configuredMinimumInSync(of: topic, or: brokerMinimum)
+        return partition.isr.contains(broker) && others >= max(minimum, 1)
     }
 }
 

@@ -19,12 +19,12 @@ extension MetadataImage {
         hasEligibleLeaders ? configuredMinimumInSync(of: topic) : nil
     }
 
-    /// The topic's `min.insync.replicas`, or else the cluster's.
-    func configuredMinimumInSync(of topic: TopicID) -> Int {
+    /// The topic's `min.insync.replicas`, or else the cluster's, or else `fallback`.
+    func configuredMinimumInSync(of topic: TopicID, or fallback: Int = 1) -> Int {
         let own = topics[topic].map { configuration(of: ConfigResource(.topic, $0.name)) }
         let text =
             own?[Self.minimumSetting] ?? configuration(of: .clusterDefault)[Self.minimumSetting]
-        return text.flatMap { Int($0) } ?? 1
+        return text.flatMap { Int($0) } ?? fallback
     }
 }
 

@@ -67,13 +67,15 @@ final class Withdrawals: @unchecked Sendable {
         }
         last = (image.provenance.offset, troubled, loop.now)
 
+        let minimum = partitions.view.now.settings.topicDefaults.minInSyncReplicas
         var paused: Set<TopicPartition> = []
         var leaving: [(topic: TopicID, partition: PartitionImage)] = []
         for topic in image.topicsByName {
             for partition in topic.partitions where partition.replicas.contains(node) {
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
                 guard isTroubled(id) else { continue }
-                let leaves = image.mayWithdraw(node, from: partition, of: topic.id)
+                let leaves = image.mayWithdraw(
+                    node, from: partition, of: topic.id, brokerMinimum: minimum)
                 if leaves { leaving.append((topic.id, partition)) }
                 if leaves || !partition.isr.contains(node) { paused.insert(id) }
             }
