@@ -215,7 +215,7 @@ package final class Broker: Sendable {
         longPolls.end()
         network.shutdown(drainMilliseconds: 2000)
         member.stop()
-        return storage.close(brokerEpoch: epoch)
+        return member.quorum.log.reserve.lend { storage.close(brokerEpoch: epoch) }
     }
 }
 

@@ -55,6 +55,6 @@ package final class ControllerNode: RunningNode {
         metrics?.stop()
         network.shutdown(drainMilliseconds: 0)
         member.stop()
-        return storage.close()
+        return member.quorum.log.reserve.lend { storage.close() }
     }
 }

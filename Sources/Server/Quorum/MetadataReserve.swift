@@ -10,6 +10,10 @@ struct MetadataReserve: Sendable {
     private static let size = 4 << 20
     /// Bytes released for the first retry of a write. Each further retry doubles it.
     private static let firstStep = 16 << 10
+    /// Bytes for a clean shutdown. They are lent only from a reserve that is at least half full.
+    private static let loan = 1 << 20
+    /// The content repeats after this many bytes, which is what Btrfs and ZFS compress at a time.
+    private static let noisePeriod = 128 << 10
 
     /// The metadata log's.
     let directory: String
@@ -32,6 +36,26 @@ struct MetadataReserve: Sendable {
         }
     }
 
+    /// Runs `close` with some of the reserve released if the disk is nearly full, so that checkpoints and
+    /// the clean-shutdown marker find room. Takes back what is left: no partition writes meanwhile.
+    func lend<Result>(to close: () -> Result) -> Result {
+        guard let free = try? files.capacity(directory).free, free < Self.loan,
+            let held = (try? files.attributes(path))?.size, held >= Self.size / 2,
+            release(Self.loan)
+        else { return close() }
+        defer {
+            let content = Self.noise(count: Self.loan)
+            // In steps, because a write that does not fit may leave nothing.
+            for start in stride(from: 0, to: Self.loan, by: Self.firstStep) {
+                let (piece, position) = (
+                    content.slice(start..<start + Self.firstStep), held - Self.loan + start
+                )
+                if (try? files.open(path, .readWrite).write(piece, at: position)) == nil { break }
+            }
+        }
+        return close()
+    }
+
     /// Returns false if nothing is left.
     @discardableResult
     func release(_ bytes: Int = firstStep) -> Bool {
@@ -47,7 +71,25 @@ struct MetadataReserve: Sendable {
             free >= 2 * Self.size
         else { return }
         // Not synced: what a power cut takes is written again after the start.
-        try? files.open(path, .create)
-            .write(Bytes([UInt8](repeating: 0, count: Self.size - held)), at: held)
+        try? files.open(path, .create).write(Self.noise(count: Self.size - held), at: held)
+    }
+
+    /// Bytes that a compressing file system has to store in full. Zeros would take no space there.
+    private static func noise(count: Int) -> Bytes {
+        var block = ByteWriter(capacity: noisePeriod)
+        var word: UInt64 = 0x9e37_79b9_7f4a_7c15
+        for _ in 0..<noisePeriod / 8 {
+            // Xorshift.
+            word ^= word << 13
+            word ^= word >> 7
+            word ^= word << 17
+            block.write(Int64(bitPattern: word))
+        }
+        let period = block.finish()
+        var all = ByteWriter(capacity: count)
+        for start in stride(from: 0, to: count, by: noisePeriod) {
+            all.write(raw: period.slice(0..<min(noisePeriod, count - start)))
+        }
+        return all.finish()
     }
 }

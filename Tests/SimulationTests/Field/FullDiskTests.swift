@@ -107,6 +107,19 @@ struct FullDiskTests {
         try field.requireWrites(within: 3000)
     }
 
+    @Test("it stops cleanly, and keeps most of its reserve")
+    func cleanStop() throws {
+        let field = try DiskField(of: 1)
+        let node = field.node(1)
+        let used = node.content.usedBytes
+        node.trouble(spare: 0, slowSyncs: nil)
+        #expect(try !field.write(to: "led-by-1"))
+        node.stop()
+        try field.until("it is down", within: 10_000) { node.isDown }
+        #expect(try SimulatedDisk(node.content).list("/data").contains(".kafka_cleanshutdown"))
+        #expect(node.content.usedBytes > used - 65_536)
+    }
+
     @Test("it starts and deletes a topic, alone or in a cluster", arguments: [1, 3])
     func reserve(count: Int) throws {
         let field = try DiskField(
