@@ -104,5 +104,6 @@ struct MetadataLossTests {
             }
         }
         #expect(told.contains(path) && told.contains("from a copy"), "\(told)")
+        #expect(told.contains("can fetch the log again"), "\(told)")
     }
 }

@@ -97,9 +97,11 @@ extension QuorumMachine {
     /// another role.
     package func observers(at now: MonotonicTime) -> [QuorumReplica] {
         guard case .leader(let leader) = role else { return [] }
-        let oldest = now.adding(milliseconds: -settings.observerTimeout)
         return leader.replicas.filter { replica, progress in
-            progress.lastFetch >= oldest && !voters.contains(replica)
+            // A voter that was removed because it is gone does not become an observer.
+            let timeout = progress.isRemoved ? settings.fetchTimeout : settings.observerTimeout
+            return progress.lastFetch >= now.adding(milliseconds: -timeout)
+                && !voters.contains(replica)
         }.keys.sorted()
     }
 }

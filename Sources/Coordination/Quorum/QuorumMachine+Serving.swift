@@ -146,6 +146,7 @@ extension QuorumMachine {
             progress.lastFetch = now
             if isCaughtUp { progress.lastCaughtUp = now }
             told = progress.toldHighWatermark
+            progress.isRemoved = false
             leader.replicas[key] = progress
         }
         return told

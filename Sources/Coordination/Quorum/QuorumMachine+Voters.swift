@@ -132,6 +132,9 @@ extension QuorumMachine {
         let rest = voters.without(removal)
         guard rest.voters.count(where: { heard.contains($0.id) }) >= rest.majority else { return }
         let offset = log.end
+        if let removed = voters[removal]?.replica {
+            updateLeader { $0.replicas[removed]?.isRemoved = true }
+        }
         append(rest, at: now)
         beginChange(change.ticket, .committing(offset), at: now)
     }

@@ -32,6 +32,8 @@ extension QuorumRole {
         package internal(set) var lastCaughtUp: MonotonicTime?
         /// The highest high watermark that it was told.
         var toldHighWatermark: Offset
+        /// It was removed from the voters and has not fetched since.
+        var isRemoved = false
     }
 
     /// A Fetch that found nothing new.

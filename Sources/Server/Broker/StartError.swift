@@ -22,7 +22,7 @@ package enum StartError: Error, Sendable, CustomStringConvertible {
     init(_ error: LogError) { self = .log("\(error)") }
     init(_ error: MetadataLogError) {
         switch error {
-        case .read, .batch, .record, .replay, .beginningLost, .endLost:
+        case .read, .batch, .control, .compression, .record, .replay, .beginningLost, .endLost:
             self = .unusableMetadata("\(error)")
         default: self = .metadata("\(error)")
         }

@@ -97,7 +97,9 @@ extension StartError {
     /// - Parameter problem: what is wrong with the metadata log, and where.
     static func unusableMetadata(_ problem: String) -> StartError {
         .metadata(
-            "\(problem). Restore the directory \(MetadataLog.partition) from a copy; or, to begin an empty "
-                + "cluster, move it away and the directories of partitions with it")
+            "\(problem). If other controllers have a leader, this node can fetch the log again: see \"The "
+                + "metadata log is damaged\" in the runbook. Otherwise restore the directory "
+                + "\(MetadataLog.partition) from a copy; or, to begin an empty cluster, move it away and "
+                + "the directories of partitions with it")
     }
 }

@@ -15,8 +15,23 @@ package struct QuorumRecovery: Sendable {
 
     /// Returns the report for standard output.
     ///
-    /// - Throws: if the node runs, or has no metadata log.
+    /// - Throws: if the node runs or has no metadata log, or if root runs this on another user's data.
     package func run(_ world: World) throws -> String {
+        // Even the report replaces checkpoint files.
+        let meta = "\(configuration.metadataLogDirectory)/\(MetaProperties.fileName)"
+        if let owner = PosixProcess.ownerOtherThanRoot(of: meta) {
+            throw StartError.metadata(
+                "\(meta) belongs to user \(owner), who could not use the files that root would write: "
+                    + "run --recover-quorum as that user")
+        }
+        do {
+            return try report(world)
+        } catch let error as MetadataLogError {
+            throw StartError(error)
+        }
+    }
+
+    private func report(_ world: World) throws -> String {
         try MetadataLog.whileStopped(configuration, world) { log, found in
             let (report, replay) = try describe(log, found)
             return (report + (try recover(log, found.log, replay))).map { $0 + "\n" }.joined()
@@ -92,7 +107,7 @@ package struct QuorumRecovery: Sendable {
         let voters = found.log.voters.current.voters.map { "\($0.id)" }.joined(separator: ", ")
         var lines = [
             "node \(configuration.nodeID) of cluster \(log.clusterID)",
-            "voters: \(voters)",
+            "voters: \(voters.isEmpty ? "none recorded or configured, as on a single node" : voters)",
             "metadata log: epoch \(found.log.lastEpoch), end offset \(found.log.end), last record "
                 + "\(age / 1000) s ago",
             "topics: \(image.topics.values.count { _ in true })",

@@ -230,7 +230,8 @@ final class MetadataFeed: Sendable {
                 try log.replay(work.range, into: &work.replay, &work.extent)
             } catch {
                 if state.withLock({ $0.abandon(work) }) { continue }
-                return failed("\(error)")
+                // With the advice that the next start would give.
+                return failed("\(StartError(error))")
             }
             show(work.replay.published)
             if let publish = work.publish {

@@ -4,9 +4,19 @@ internal import ApusPrimitives
 // What `apus cluster` reports of controllers and coordinators: a sentence each, with the next step.
 
 extension QuorumDescription {
+    /// Milliseconds without a fetch.
+    private static let silence: Int64 = 5000
+
     var problems: [String] {
         voters.compactMap { voter in
-            if voter.end == nil || voter.sinceFetch ?? 0 > 5000 {
+            if voter.end == nil || voter.sinceFetch ?? 0 > Self.silence {
+                // The same node with another directory id.
+                if observers.contains(where: {
+                    $0.id == voter.id && $0.sinceFetch ?? .max <= Self.silence
+                }) {
+                    return "controller \(voter.id) has a new disk and no vote; give it one with "
+                        + "apus quorum remove, then apus quorum add"
+                }
                 return
                     "controller \(voter.id) is silent; start it, or remove it with apus quorum remove"
             }

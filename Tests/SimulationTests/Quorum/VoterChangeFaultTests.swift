@@ -57,6 +57,19 @@ struct VoterChangeFaultTests {
         #expect(cluster.run(milliseconds: 100) { $0.outcomes[second] == .noError })
     }
 
+    @Test("a removed voter is an observer only if it runs", arguments: [false, true])
+    func removedVoter(runs: Bool) throws {
+        let (cluster, leader) = try running(voters: 3)
+        let id = try #require(cluster.ids.first { $0 != leader })
+        let removed = try #require(cluster.nodes[id]).replica
+        if !runs { cluster.crash(id, losingPower: false) }
+        let ticket = cluster.ask(.removeVoter(removed), of: leader)
+        cluster.run(milliseconds: 5000)
+        try #require(cluster.outcomes[ticket] == .noError)
+        let machine = try #require(cluster.active?.machine)
+        #expect(machine.observers(at: cluster.now) == (runs ? [removed] : []))
+    }
+
     @Test("a voter's new address is committed at once")
     func newAddress() throws {
         let (cluster, leader) = try running(voters: 3)
