@@ -59,6 +59,8 @@ package struct ListenerOptions: Sendable {
     /// For the cluster's own nodes: connections are counted, but not limited by the number or rate of all (by
     /// those of one address they are), and take the memory they need.
     package var isUnlimited = false
+    /// Whether `0.0.0.0` leaves IPv6 to another listener with the same port.
+    package var leavesIPv6 = false
 
     package init() {}
 }

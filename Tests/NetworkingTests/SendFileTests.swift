@@ -15,12 +15,15 @@ struct SendFileTests {
         return file
     }
 
-    /// A file that has no descriptor, as a simulated one.
+    /// A file that has no descriptor, as a simulated one, or a descriptor of something else.
     private final class MemoryFile: File {
         let content: Bytes
-        init(_ content: [UInt8]) { self.content = Bytes(content) }
+        let descriptor: CInt?
+        init(_ content: [UInt8], descriptor: CInt? = nil) {
+            self.content = Bytes(content)
+            self.descriptor = descriptor
+        }
         var path: String { "memory" }
-        var descriptor: CInt? { nil }
         func size() -> Int { content.count }
         func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) -> Int {
             let count = min(buffer.count, content.count - position)
@@ -59,6 +62,20 @@ struct SendFileTests {
             Array(content[5..<1_000_005]) + [content[3]] + Array(content[2_000_000...])
         #expect(try client.readFrame() == expected)
         #expect(try client.readFrame() == expected)
+    }
+
+    @Test("a file that sendfile does not support is copied, and the log says so once")
+    func unsupported() throws {
+        // For a directory, sendfile fails with EINVAL.
+        let directory = try PosixFileSystem().open("/", .read)
+        defer { withExtendedLifetime(directory) {} }
+        let content = pattern(600_000)
+        let file = MemoryFile(content, descriptor: directory.descriptor)
+        let fixture = try fixture(replying: file, [5..<600_000])
+        let client = try fixture.connect()
+        try client.write(framed([1]))
+        #expect(try client.readFrame() == Array(content[5...]))
+        #expect(fixture.log.lines.count { $0.contains("sendfile") } == 1)
     }
 
     @Test("a file that ends too early closes the connection with a reason")

@@ -67,7 +67,7 @@ package final class EventLoopGroup: Network {
     package func bind(
         to endpoint: Endpoint, name: String, options: ListenerOptions
     ) throws(NetworkError) -> any Listener {
-        let (descriptor, address) = try SocketListener.bind(endpoint, options)
+        let (descriptor, address) = try Self.bindSocket(to: endpoint, options)
         let home = listeners.withLock { epollLoops[$0.count % epollLoops.count] }
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
@@ -79,6 +79,18 @@ package final class EventLoopGroup: Network {
         }
         listeners.withLock { $0.append(listener) }
         return listener
+    }
+
+    /// As in Java, `0.0.0.0` takes IPv6 clients too, unless the machine has no IPv6 or its port is taken.
+    static func bindSocket(to endpoint: Endpoint, _ options: ListenerOptions) throws(NetworkError)
+        -> (CInt, SocketAddress)
+    {
+        if endpoint.host == "0.0.0.0", !options.leavesIPv6,
+            let both = try? SocketListener.bind(Endpoint(host: "::", port: endpoint.port), options)
+        {
+            return both
+        }
+        return try SocketListener.bind(endpoint, options)
     }
 
     /// Gives an accepted socket to the next loop in turn.

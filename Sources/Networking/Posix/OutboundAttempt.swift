@@ -2,16 +2,36 @@ internal import ApusPrimitives
 internal import CApusPlatform
 internal import Glibc
 
-/// One attempt to open a connection: resolves the name, tries each address in turn, until one
-/// answers or the time is over.
+/// One attempt to open a connection: resolves the name, and tries its addresses in their order until
+/// one answers or the time is over.
 ///
-/// `@unchecked Sendable`: `state` is touched on `home`'s thread only; the rest is constant.
-final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
-    private enum State {
-        case resolving
-        case connecting(CInt, registration: UInt64, SocketAddress, rest: [SocketAddress])
-        case over
+/// The next address is tried when one fails, or has been silent for a moment. A silent one is not
+/// given up, because it may only be slow. The first to answer is taken (RFC 8305).
+///
+/// `@unchecked Sendable`: variables are touched on `home`'s thread only; the rest is constant.
+final class OutboundAttempt: @unchecked Sendable {
+    /// A socket that is connecting to one of the addresses.
+    private final class Candidate: ReadinessSource {
+        let attempt: OutboundAttempt
+        let descriptor: CInt
+        let address: SocketAddress
+        var registration: UInt64 = 0
+
+        init(_ attempt: OutboundAttempt, _ descriptor: CInt, _ address: SocketAddress) {
+            self.attempt = attempt
+            self.descriptor = descriptor
+            self.address = address
+        }
+
+        func ready(_ readiness: Readiness) { attempt.check(self, readiness) }
+        func loopEnds() { attempt.fail("the process is stopping") }
+        func abandon(_ reason: String) { attempt.fail(reason) }
     }
+
+    typealias Resolver = @Sendable (Endpoint) throws(NetworkError) -> [SocketAddress]
+
+    /// How long an address may be silent before the next one is tried too.
+    private static let headStartMilliseconds: Int64 = 250
 
     private let id: UInt64
     private let endpoint: Endpoint
@@ -19,8 +39,14 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
     private let options: ConnectionOptions
     private let makeHandler: HandlerFactory
     private let failed: @Sendable (NetworkError) -> Void
-    private var state = State.resolving
-    private var timer: TimerToken?
+    private var untried: ArraySlice<SocketAddress> = []
+    private var candidates: [Candidate] = []
+    /// Why the last address failed.
+    private var lastError = EADDRNOTAVAIL
+    private var headStart = headStartMilliseconds
+    /// Ends the attempt. nil before it starts and once it is over.
+    private var deadlineTimer: TimerToken?
+    private var nextAddressTimer: TimerToken?
 
     init(
         id: UInt64, endpoint: Endpoint, loop: EpollLoop, options: ConnectionOptions,
@@ -35,45 +61,60 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
     }
 
     /// Begins. On the loop, once.
-    func start(timeoutMilliseconds: Int64, background: any BackgroundWork) {
-        let deadline = home.now.adding(milliseconds: timeoutMilliseconds)
-        if home.isEnding { return fail("the process is stopping") }
-        timer = home.schedule(at: deadline) {
+    func start(
+        timeoutMilliseconds: Int64, background: any BackgroundWork,
+        resolve: @escaping Resolver = { name throws(NetworkError) in
+            try SocketAddress.resolve(name, listening: false)
+        }
+    ) {
+        if home.isEnding {
+            return failed(.cannotConnect(endpoint, reason: "the process is stopping"))
+        }
+        deadlineTimer = home.schedule(at: home.now.adding(milliseconds: timeoutMilliseconds)) {
             self.fail("no response within \(timeoutMilliseconds) ms")
         }
-        let endpoint = endpoint
         let submitted = background.submit(to: .lookup) { [self] in
-            let resolved = Result { () throws(NetworkError) in
-                try SocketAddress.resolve(endpoint, listening: false)
-            }
-            home.execute { self.resolved(resolved) }
+            let resolved = Result { () throws(NetworkError) in try resolve(endpoint) }
+            home.execute { self.resolved(resolved, timeoutMilliseconds: timeoutMilliseconds) }
         }
         if !submitted { fail("cannot resolve the name: the background queue is full") }
     }
 
-    private func resolved(_ result: Result<[SocketAddress], NetworkError>) {
-        guard case .resolving = state else { return }
+    private var isOver: Bool { deadlineTimer == nil }
+
+    private func resolved(
+        _ result: Result<[SocketAddress], NetworkError>, timeoutMilliseconds: Int64
+    ) {
+        if isOver { return }
         switch result {
-        case .success(let addresses): tryNext(addresses[...], lastError: EADDRNOTAVAIL)
+        case .success(let addresses):
+            untried = addresses[...]
+            // Each address gets its turn, however short the time.
+            headStart = min(headStart, timeoutMilliseconds / Int64(addresses.count + 1))
+            tryNext()
         case .failure(let error): fail(error)
         }
     }
 
-    private func tryNext(_ addresses: ArraySlice<SocketAddress>, lastError: CInt) {
-        var failure = lastError
-        var addresses = addresses
-        while let address = addresses.popFirst() {
-            switch begin(address, rest: Array(addresses)) {
-            case .none: return
-            case .some(let code): failure = code
+    private func tryNext() {
+        if let timer = nextAddressTimer.take() { home.cancel(timer) }
+        while let address = untried.popFirst() {
+            guard let code = begin(address) else {
+                if untried.isEmpty { return }
+                nextAddressTimer = home.schedule(at: home.now.adding(milliseconds: headStart)) {
+                    self.tryNext()
+                }
+                return
             }
+            lastError = code
         }
-        if failure == ECONNREFUSED { return fail(.refused(endpoint)) }
-        fail(System.text(failure))
+        guard candidates.isEmpty else { return }
+        if lastError == ECONNREFUSED { return fail(.refused(endpoint)) }
+        fail(System.text(lastError))
     }
 
     /// Starts with one address; nil when it is under way or done, else why not.
-    private func begin(_ address: SocketAddress, rest: [SocketAddress]) -> CInt? {
+    private func begin(_ address: SocketAddress) -> CInt? {
         let descriptor: CInt
         switch System.streamSocket(family: address.family) {
         case .done(let opened): descriptor = CInt(opened)
@@ -92,9 +133,11 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
             return code
         case .wouldBlock: break
         }
-        switch home.register(self, descriptor, [.writable, .changesOnly]) {
+        let candidate = Candidate(self, descriptor, address)
+        switch home.register(candidate, descriptor, [.writable, .changesOnly]) {
         case .success(let registration):
-            state = .connecting(descriptor, registration: registration, address, rest: rest)
+            candidate.registration = registration
+            candidates.append(candidate)
             return nil
         case .failure(let refusal):
             System.close(descriptor)
@@ -102,20 +145,23 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
         }
     }
 
-    func ready(_ readiness: Readiness) {
-        guard case .connecting(let descriptor, let registration, let address, let rest) = state
-        else { return }
-        let code = System.pendingError(descriptor)
+    private func check(_ candidate: Candidate, _ readiness: Readiness) {
+        let code = System.pendingError(candidate.descriptor)
         if code == 0, !readiness.contains(.writable) { return }
+        candidates.removeAll { $0 === candidate }
         guard code != 0 else {
-            // The connection registers it anew, as its own.
-            home.unregister(registration, keeping: descriptor)
-            return succeed(descriptor, address)
+            // The connection registers it again, as its own.
+            home.unregister(candidate.registration, keeping: candidate.descriptor)
+            return succeed(candidate.descriptor, candidate.address)
         }
-        home.unregister(registration)
-        System.close(descriptor)
-        state = .resolving
-        tryNext(rest[...], lastError: code)
+        close(candidate)
+        lastError = code
+        tryNext()
+    }
+
+    private func close(_ candidate: Candidate) {
+        home.unregister(candidate.registration)
+        System.close(candidate.descriptor)
     }
 
     private func succeed(_ descriptor: CInt, _ address: SocketAddress) {
@@ -129,21 +175,15 @@ final class OutboundAttempt: ReadinessSource, @unchecked Sendable {
     private func fail(_ reason: String) { fail(.cannotConnect(endpoint, reason: reason)) }
 
     private func fail(_ error: NetworkError) {
-        if case .over = state { return }
-        if case .connecting(let descriptor, let registration, _, _) = state {
-            home.unregister(registration)
-            System.close(descriptor)
-        }
+        if isOver { return }
         finish()
         failed(error)
     }
 
     private func finish() {
-        state = .over
-        if let timer { home.cancel(timer) }
-        timer = nil
+        candidates.forEach(close)
+        (candidates, untried) = ([], [])
+        if let timer = deadlineTimer.take() { home.cancel(timer) }
+        if let timer = nextAddressTimer.take() { home.cancel(timer) }
     }
-
-    func loopEnds() { fail("the process is stopping") }
-    func abandon(_ reason: String) { fail(reason) }
 }

@@ -1,12 +1,14 @@
 internal import ApusPrimitives
 internal import CApusPlatform
 internal import Glibc
+internal import Synchronization
 
 extension SocketConnection {
     /// What one connection may send in a turn before others have theirs.
     private static let bytesATurn = 4 << 20
     /// What is read at once of a file that has no descriptor.
     private static let chunk = 256 << 10
+    private static let hasLoggedCopying = Atomic(false)
 
     func reserveReply() -> ReplySlot {
         home.requireCurrent()
@@ -90,6 +92,9 @@ extension SocketConnection {
                 end("\(region.file.path) ended \(region.count) bytes early")
                 return 0
             }
+            if case .failed(let code) = result, Self.blamesFile(code) {
+                return copy(region, after: code)
+            }
         }
         switch result {
         case .done(let count):
@@ -116,7 +121,23 @@ extension SocketConnection {
         return 0
     }
 
-    /// Brings a part of a file that has no descriptor, or that is to be encrypted, into memory.
+    /// Whether an error of `sendfile` is about the file, not the connection.
+    private static func blamesFile(_ code: CInt) -> Bool {
+        [EINVAL, ENOSYS, EOPNOTSUPP, ESPIPE, EIO].contains(code)
+    }
+
+    /// Some file systems do not support `sendfile`. If reading fails too, `load` logs that.
+    private func copy(_ region: FileRegion, after code: CInt) -> Int {
+        if code != EIO, !Self.hasLoggedCopying.exchange(true, ordering: .relaxed) {
+            home.log(
+                .warn,
+                "sendfile does not work for \(region.file.path): \(System.text(code)); "
+                    + "such files are copied through memory")
+        }
+        return load(region)
+    }
+
+    /// Brings a part of a file into memory, if `sendfile` cannot send it or it is to be encrypted.
     private func load(_ region: FileRegion) -> Int {
         do throws(FileError) {
             let count = min(region.count, Self.chunk)

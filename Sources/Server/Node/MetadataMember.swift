@@ -195,6 +195,11 @@ extension Network {
             // Clients must not shut out the other brokers, where these have a listener of their own.
             options.isUnlimited =
                 listeners.count > 1 && listener.name == configuration.interBrokerListenerName
+            options.leavesIPv6 =
+                listener.port != 0
+                && (configuration.listeners + configuration.controllerListeners).contains {
+                    $0.port == listener.port && $0.host.contains(":")
+                }
             options.connection.tls = security.certificates.context(
                 of: listener.name, isServer: true)
             do throws(NetworkError) {
