@@ -5,13 +5,14 @@ import json
 import re
 import socket
 import statistics
+import subprocess
 import sys
 import tempfile
 import traceback
 from contextlib import closing
 from pathlib import Path
 from time import time
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
 import secure
@@ -199,6 +200,28 @@ def a_topic_is_created_written_changed_and_deleted(stage, page):
     page.sees("No messages")
 
 
+def names_stay_text_in_the_page_and_in_its_shell_lines(stage, page):
+    for name, arguments in {
+        "--group=billing": ["--group=--group=billing"],
+        "a\\'; echo $HOME": ["a\\'; echo $HOME"],
+        "b\u202e\x1b[2J'\u00a0": ["b\u202e\x1b[2J'\u00a0"],
+    }.items():
+        stage.commit(name, 1)
+        page.open(f"{stage.url}#group?name={quote(name)}")
+        page.choose("Delete group")
+        page.sees(" -b ")
+        assert "\u202e" not in page.value("document.body.innerText + document.title")
+        line = page.value("document.querySelector('dialog pre').textContent")
+        script = 'apus() { printf "%s\\0" "$@"; }; ' + line
+        words = subprocess.check_output(["bash", "-c", script]).decode().split("\0")
+        assert words[:-3] == ["group", "delete", *arguments, "--execute"], line
+        page.type("Escape")
+    page.open(f"{stage.url}#messages?topic=--help")
+    stage.create(["--help"])
+    page.choose("Delete topic")
+    page.sees("apus topic delete --topic=--help --execute")
+
+
 def a_password_is_asked_for(stage, page):
     page.sees("Password")
     page.type("open", "Enter")
@@ -360,6 +383,7 @@ SCENARIOS = {
     a_long_search_pauses_and_goes_on: ([1], {}),
     groups_show_lag_and_move_after_a_preview: ([1, 3], WRITABLE),
     a_topic_is_created_written_changed_and_deleted: ([1, 3], WRITABLE),
+    names_stay_text_in_the_page_and_in_its_shell_lines: ([1], WRITABLE),
     a_password_is_asked_for: ([1], {"console.password": "open-sesame"}),
     a_lost_broker_comes_first: ([3], {}),
     acls_apply_on_every_broker_over_https: ([3], CLOSED),

@@ -3,8 +3,17 @@ extension Page {
     static let actions: StaticString = #"""
         const isWritable = page.writable === 'true';
         const action = (label, open) => isWritable && button(label, open);
-        const quoted = word =>
-          /^[\w.,:=/@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+        // A word for a shell. Characters that are invisible, or that copying would change, become bytes.
+        function quoted(word) {
+          if (/^(?!=)[\w.,:=/@+-]+$/.test(word)) return word;
+          if (!/(?! )[\p{Cc}\p{Cf}\p{Z}]/u.test(word))
+            return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
+          const byte = b => '\\x' + b.toString(16).padStart(2, '0');
+          const escape = c => Array.from(new TextEncoder().encode(c), byte).join('');
+          return `$'${word.replace(/[^\w .,:=/@+-]/gu, escape)}'`;
+        }
+        // `apus` would read a name that starts with a dash as an option.
+        const named = (kind, name) => (name.startsWith('-') ? `--${kind}=${name}` : name);
         const apus = (...words) => ['apus', ...words.flat()].map(quoted).join(' ');
         const option = (name, value) => (value ? [name, value] : []);
         const positive = { inputMode: 'numeric', pattern: '[1-9][0-9]*' };
@@ -29,7 +38,10 @@ extension Page {
           );
           function showCommand() {
             // An element for each word, so that no line breaks at a hyphen.
-            const words = (command(valuesOf(content)) + bootstrap).split(/(?<= )/);
+            const text = command(valuesOf(content)) + bootstrap;
+            // A shell would cut the name at the NUL, and so name something else.
+            if (text.includes('\\x00')) return fill(line, '# A shell cannot pass a NUL character.');
+            const words = text.split(/(?<= )/);
             fill(
               line,
               words.map(word => el('span', word)),
@@ -61,7 +73,7 @@ extension Page {
               apus(
                 'topic',
                 'create',
-                v.name,
+                named('topic', v.name),
                 option('--partitions', v.count),
                 option('--replication-factor', v.replicas),
               ),
@@ -81,7 +93,7 @@ extension Page {
               field('Partitions in all', 'count', { ...positive, required: true }),
               note('Keys may then map to different partitions. This cannot be undone.'),
             ],
-            v => apus('topic', 'alter', name, '--partitions', v.count),
+            v => apus('topic', 'alter', named('topic', name), '--partitions', v.count),
             async v => {
               await kafka('CreatePartitions', { topics: [{ name, count: v.count }] });
               return location.hash;
@@ -96,7 +108,7 @@ extension Page {
             field('This cannot be undone. Type the name to confirm.', 'name'),
             () => command,
             async v => {
-              if (v.name !== name) throw Error(`Type ${name} to delete it.`);
+              if (visible(v.name) !== visible(name)) throw Error(`Type ${name} to delete it.`);
               await remove({ names: [name] });
               return address(next);
             },
@@ -105,14 +117,14 @@ extension Page {
         const deleteTopic = name =>
           offerDeletion(
             name,
-            apus('topic', 'delete', name, '--execute'),
+            apus('topic', 'delete', named('topic', name), '--execute'),
             request => kafka('DeleteTopics', request),
             'topics',
           );
         const deleteGroup = ({ name, coordinator }) =>
           offerDeletion(
             name,
-            apus('group', 'delete', name, '--execute'),
+            apus('group', 'delete', named('group', name), '--execute'),
             request => kafka('DeleteGroups', request, coordinator),
             'groups',
           );
@@ -124,7 +136,7 @@ extension Page {
               separator = `<${n}>`;
             return (
               `printf '%s\\n' ${quoted(key ? key + separator + value : value)} | ` +
-              apus('produce', topic, option('--key-separator', key && separator))
+              apus('produce', named('topic', topic), option('--key-separator', key && separator))
             );
           }
           offer(
@@ -249,7 +261,7 @@ extension Page {
               apus(
                 'group',
                 'reset-offsets',
-                name,
+                named('group', name),
                 scope(v.topic),
                 destination(v.to)?.words ?? [],
                 '--execute',

@@ -3,12 +3,20 @@ extension Page {
     static let elements: StaticString = #"""
         const find = selector => document.querySelector(selector);
         const report = error => {
-          find('#problem').textContent = error?.message ?? '';
+          fill(find('#problem'), error?.message);
         };
+
+        // Spells out characters that are invisible, or that change the direction of writing.
+        const visible = text =>
+          text.replace(
+            /(?![\t\n\r\p{Join_Control}])[\p{Cc}\p{Cf}]/gu,
+            c => `\\u{${c.codePointAt(0).toString(16)}}`,
+          );
 
         // Strings become text nodes. Nothing in this page is ever read as HTML.
         function fill(parent, ...children) {
-          parent.replaceChildren(...children.flat(Infinity).filter(c => c != null && c !== false));
+          const shown = children.flat(Infinity).filter(c => c != null && c !== false);
+          parent.replaceChildren(...shown.map(c => (typeof c === 'string' ? visible(c) : c)));
           return parent;
         }
         function el(name, ...children) {

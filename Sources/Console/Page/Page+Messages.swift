@@ -111,7 +111,9 @@ extension Page {
           if (!part) return el('i.note', 'null');
           const bytes = Uint8Array.from(atob(part.data), c => c.charCodeAt(0));
           const isCut = bytes.length < part.size;
-          const decoded = new TextDecoder().decode(bytes, { stream: isCut });
+          const decoded = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes, {
+            stream: isCut,
+          });
           const hex = byte => byte.toString(16).padStart(2, '0');
           const isBinary = /[\0-\x08\ufffd]/.test(decoded);
           return (

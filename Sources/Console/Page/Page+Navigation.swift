@@ -71,7 +71,7 @@ extension Page {
           closeDialog();
           report(null);
           find('main').replaceWith(view);
-          document.title = `${fields.topic ?? fields.name ?? name} · Apus`;
+          document.title = visible(`${fields.topic ?? fields.name ?? name} · Apus`);
           fill(
             find('header'),
             el('b', 'Apus'),
