@@ -60,7 +60,7 @@ final class ClusterSession {
     func ask(_ question: String, hidesAnswer: Bool = false) -> String? {
         output.flush()
         defer { restartTimeout() }
-        return shell.ask?(question, hidesAnswer)
+        return shell.ask?(question.printable, hidesAnswer)
     }
 
     func restartTimeout() { deadline = cluster.deadline }

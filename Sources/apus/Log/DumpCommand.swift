@@ -110,7 +110,7 @@ struct DumpCommand {
         do throws(FileError) { try body(&self) } catch {
             if error.isMissing { return }
             shell.output.flush()
-            shell.errors.write("apus: \(error)\n")
+            shell.errors.write(line: "apus: \(error)")
             code = code.combined(with: .io)
         }
     }
@@ -150,7 +150,7 @@ struct DumpCommand {
     private func say(_ file: InspectedFile, _ position: Int, _ reason: String) {
         // In the order in which it was found, where both go to a terminal.
         shell.output.flush()
-        shell.errors.write("apus: \(file.path) at position \(position): \(reason)\n")
+        shell.errors.write(line: "apus: \(file.path) at position \(position): \(reason)")
         shell.errors.flush()
     }
 

@@ -35,7 +35,7 @@ enum LogCommand {
                 targets.append(
                     try InspectionTarget(shell.plain(operand), files: shell.files))
             } catch {
-                shell.errors.write("apus: \(error)\n")
+                shell.errors.write(line: "apus: \(error)")
                 code = code.combined(with: Self.code(of: error))
             }
         }

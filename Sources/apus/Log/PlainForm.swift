@@ -7,7 +7,7 @@ internal import LogCore
 struct PlainForm: DumpForm {
     let output: Output
 
-    func begin(file path: String) { output.write("# \(path)\n") }
+    func begin(file path: String) { output.write(line: "# \(path)") }
 
     func write(_ record: Record, of partition: TopicPartition?) { output.writePlain(record) }
 
@@ -59,7 +59,7 @@ struct PlainForm: DumpForm {
     }
 
     func write(_ item: InspectedItem) {
-        if let text = Self.text(item) { output.write(text + "\n") }
+        if let text = Self.text(item) { output.write(line: text) }
     }
 
     private static func text(_ item: InspectedItem) -> String? {

@@ -88,7 +88,7 @@ struct StatCommand {
     }
 
     private func say(_ problem: String, _ worst: ExitCode, _ code: inout ExitCode) {
-        shell.errors.write("apus: \(problem)\n")
+        shell.errors.write(line: "apus: \(problem)")
         code = code.combined(with: worst)
     }
 

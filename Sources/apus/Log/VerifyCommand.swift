@@ -42,11 +42,11 @@ struct VerifyCommand {
             if case .root(let path, _) = target, shell.isLocked(path + "/.lock") {
                 isInUse = true
                 shell.errors.write(
-                    "apus: \(path) is in use, so only damage is reported; stop the broker to check all\n"
+                    line: "apus: \(path) is in use, so only damage is reported; stop the broker to check all"
                 )
             }
             do throws(FileError) { try verifier.verify(target) } catch {
-                shell.errors.write("apus: \(error)\n")
+                shell.errors.write(line: "apus: \(error)")
                 code = code.combined(with: .io)
             }
         }
@@ -62,7 +62,7 @@ private struct FindingForm {
     let usesJSON: Bool
 
     func write(_ finding: Finding) {
-        guard usesJSON else { return output.write("\(finding)\n") }
+        guard usesJSON else { return output.write(line: "\(finding)") }
         var object = JSONObject(output)
         object.add("severity", "\(finding.severity)")
         object.add("file", finding.file)

@@ -56,7 +56,7 @@ struct ClusterStatus: ClusterCommand {
         }
         table.write(to: output)
         if health.problems.isEmpty { output.write(line: "healthy", .green) }
-        for problem in health.problems { output.write(line: problem.printable, .red) }
+        for problem in health.problems { output.write(line: problem, .red) }
     }
 
     private func writeJSON(_ health: ClusterHealth, _ output: Output) {

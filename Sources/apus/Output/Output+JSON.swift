@@ -10,8 +10,8 @@ extension Output {
             write(UInt8(ascii: "\""))
             write(bytes)
             write(UInt8(ascii: "\""))
-        } else if bytes.text != nil {
-            unsafe bytes.withUnsafeBytes { unsafe writeEscaped($0) }
+        } else if let text = bytes.text {
+            writeJSON(text)
         } else {
             write("{\"base64\":\"" as StaticString)
             write(Base64.encode(bytes.array))
@@ -19,9 +19,24 @@ extension Output {
         }
     }
 
+    /// In quotes. What a terminal would obey is escaped, also if JSON allows it.
     func writeJSON(_ text: String) {
-        var text = text
-        text.withUTF8 { unsafe writeEscaped(UnsafeRawBufferPointer($0)) }
+        write(UInt8(ascii: "\""))
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "\"": write("\\\"" as StaticString)
+            case "\\": write("\\\\" as StaticString)
+            case " "..."~": write(UInt8(truncatingIfNeeded: scalar.value))
+            case "\n": write("\\n" as StaticString)
+            case "\r": write("\\r" as StaticString)
+            case "\t": write("\\t" as StaticString)
+            // Emoji and some scripts need their joiners.
+            case _ where scalar.isObeyed && !scalar.properties.isJoinControl:
+                for unit in scalar.utf16 { writeEscape(unit) }
+            default: UTF8.encode(scalar) { write($0) }
+            }
+        }
+        write(UInt8(ascii: "\""))
     }
 
     func writeJSON(_ value: Bool) {
@@ -34,7 +49,7 @@ extension Output {
         var special: UInt8 = 0
         for index in 0..<bytes.count {
             let byte = unsafe bytes[index]
-            special |= byte & 0x80
+            special |= byte >= 0x7f ? 1 : 0
             special |= byte < 0x20 ? 1 : 0
             special |= byte == 0x22 ? 1 : 0
             special |= byte == 0x5c ? 1 : 0
@@ -42,25 +57,11 @@ extension Output {
         return special == 0
     }
 
-    /// UTF-8 in quotes, with JSON's escapes.
-    private func writeEscaped(_ utf8: UnsafeRawBufferPointer) {
-        write(UInt8(ascii: "\""))
-        for index in 0..<utf8.count {
-            let byte = unsafe utf8[index]
-            switch byte {
-            case UInt8(ascii: "\""): write("\\\"" as StaticString)
-            case UInt8(ascii: "\\"): write("\\\\" as StaticString)
-            case 0x0a: write("\\n" as StaticString)
-            case 0x0d: write("\\r" as StaticString)
-            case 0x09: write("\\t" as StaticString)
-            case 0..<0x20:
-                write("\\u00" as StaticString)
-                write(Self.hexDigits[Int(byte >> 4)])
-                write(Self.hexDigits[Int(byte & 0xf)])
-            default: write(byte)
-            }
+    private func writeEscape(_ unit: UInt16) {
+        write("\\u" as StaticString)
+        for shift in stride(from: 12, through: 0, by: -4) {
+            write(Self.hexDigits[Int(unit) >> shift & 0xf])
         }
-        write(UInt8(ascii: "\""))
     }
 
     private static let hexDigits = Array("0123456789abcdef".utf8)

@@ -1,9 +1,13 @@
 internal import ApusPrimitives
+internal import Glibc
 
 /// Bytes on their way to a standard stream, sent in pieces of 64 KiB. Used by one thread.
 ///
 /// Writing never throws: once the stream has failed, `failure` says why, what follows is dropped,
 /// and a loop with much to write looks at `isOpen` now and then.
+///
+/// A `String` is written without the characters that a terminal would obey, except line feeds. `Bytes`
+/// and a `StaticString` are written as they are.
 final class Output {
     enum Destination {
         case stream(PosixProcess.Stream)
@@ -27,19 +31,37 @@ final class Output {
     private var kept: [UInt8] = []
     private(set) var failure: Failure?
 
+    var isTerminal = false
     /// Whether a terminal shows it that takes colours.
     var usesEscapes = false
 
-    init(_ destination: Destination) { self.destination = destination }
+    init(_ destination: Destination) {
+        self.destination = destination
+        if case .stream(.output) = destination { isTerminal = isatty(STDOUT_FILENO) == 1 }
+    }
 
     var isOpen: Bool { failure == nil }
 
     /// All that was flushed, of an output in memory.
     var contents: Bytes { Bytes(kept) }
 
-    func write(_ text: String) {
-        var text = text
-        text.withUTF8 { unsafe write(UnsafeRawBufferPointer($0)) }
+    func write(_ text: String) { write(text) { $0 == "\n" } }
+
+    /// A record's key, value or header. Only a terminal does not get its bytes as they are.
+    func write(content: Bytes) {
+        guard isTerminal else { return write(content) }
+        write(String(decoding: content.array, as: UTF8.self)) {
+            $0 == "\n" || $0 == "\t" || $0.properties.isJoinControl
+        }
+    }
+
+    private func write(_ text: String, keeping isKept: (Unicode.Scalar) -> Bool) {
+        var shown = text
+        if text.unicodeScalars.contains(where: { $0.isObeyed && !isKept($0) }) {
+            shown = text.unicodeScalars.map { isKept($0) ? String($0) : String($0).printable }
+                .joined()
+        }
+        shown.withUTF8 { unsafe write(UnsafeRawBufferPointer($0)) }
     }
 
     func write(_ text: StaticString) {
@@ -115,12 +137,12 @@ extension Output {
         case green = 32
     }
 
-    /// A line, in its style only on a terminal.
-    func write(line: String, _ style: Style?) {
-        guard usesEscapes, let style else { return write(line + "\n") }
-        write("\u{1b}[\(style.rawValue)m\(line)\u{1b}[0m\n")
+    /// One line, whatever it holds, in its style only on a terminal.
+    func write(line: String, _ style: Style? = nil) {
+        guard usesEscapes, let style else { return write(line.printable + "\n") }
+        write(Bytes("\u{1b}[\(style.rawValue)m\(line.printable)\u{1b}[0m\n"))
     }
 
     /// Clears a terminal; elsewhere leaves a line empty.
-    func beginPage() { write(usesEscapes ? "\u{1b}[H\u{1b}[2J" : "\n") }
+    func beginPage() { write(Bytes(usesEscapes ? "\u{1b}[H\u{1b}[2J" : "\n")) }
 }

@@ -74,18 +74,18 @@ struct RecordPrinter {
             case .field(.topic): output.write(partition.topic)
             case .field(.partition): output.write(Int64(partition.partition.rawValue))
             case .field(.offset): output.write(record.offset.rawValue)
-            case .field(.key): output.write(record.key ?? null)
+            case .field(.key): output.write(content: record.key ?? null)
             case .field(.keySize): output.write(Int64(record.key?.count ?? -1))
-            case .field(.value): output.write(record.value ?? null)
+            case .field(.value): output.write(content: record.value ?? null)
             case .field(.valueSize): output.write(Int64(record.value?.count ?? -1))
             case .field(.timestamp): output.write(record.timestamp.rawValue)
             case .field(.date): output.write(UTCTime.text(record.timestamp))
             case .field(.headers):
                 for (number, header) in record.headers.enumerated() {
                     if number > 0 { output.write(UInt8(ascii: ",")) }
-                    output.write(header.key)
+                    output.write(content: header.key)
                     output.write(UInt8(ascii: "="))
-                    output.write(header.value ?? null)
+                    output.write(content: header.value ?? null)
                 }
             case .json: output.writeJSON(record, of: partition)
             case .details:

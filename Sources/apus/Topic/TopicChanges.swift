@@ -153,7 +153,7 @@ struct TopicAlter: ClusterCommand {
         for change in changes {
             switch change {
             case .set(let name, let value):
-                session.output.write("topic \(topic) has \(name)=\(value)\n")
+                session.output.write(line: "topic \(topic) has \(name)=\(value)")
             case .reset(let name):
                 session.output.write("topic \(topic) has no \(name) of its own\n")
             }

@@ -101,6 +101,7 @@ struct MessageLog: LogSink {
     var minimum: LogLevel { .info }
 
     func write(_ level: LogLevel, _ line: String) {
+        let line = line.printable
         switch level {
         case .debug: break
         case .info: handler?(.info, line)
