@@ -216,8 +216,10 @@ def names_stay_text_in_the_page_and_in_its_shell_lines(stage, page):
         words = subprocess.check_output(["bash", "-c", script]).decode().split("\0")
         assert words[:-3] == ["group", "delete", *arguments, "--execute"], line
         page.type("Escape")
-    page.open(f"{stage.url}#messages?topic=--help")
     stage.create(["--help"])
+    page.open(f"{stage.url}#messages?topic=--help")
+    page.sees("No messages")
+    page.choose("Partitions")
     page.choose("Delete topic")
     page.sees("apus topic delete --topic=--help --execute")
 

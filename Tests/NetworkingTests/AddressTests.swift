@@ -38,7 +38,8 @@ internal import Testing
     func sharedPort() throws {
         var options = ListenerOptions()
         options.leavesIPv6 = true
-        let (socket, address) = try EventLoopGroup.bindSocket(to: Endpoint(host: "0.0.0.0", port: 0), options)
+        let (socket, address) = try EventLoopGroup.bindSocket(
+            to: Endpoint(host: "0.0.0.0", port: 0), options)
         close(socket)
         #expect(!address.isIPv6)
     }

@@ -42,7 +42,8 @@ struct VerifyCommand {
             if case .root(let path, _) = target, shell.isLocked(path + "/.lock") {
                 isInUse = true
                 shell.errors.write(
-                    line: "apus: \(path) is in use, so only damage is reported; stop the broker to check all"
+                    line:
+                        "apus: \(path) is in use, so only damage is reported; stop the broker to check all"
                 )
             }
             do throws(FileError) { try verifier.verify(target) } catch {
