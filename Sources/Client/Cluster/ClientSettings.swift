@@ -104,24 +104,8 @@ private struct ClientSettings {
     // MARK: TLS
 
     func tls() throws -> TLSSettings {
-        var tls = TLSSettings(isServer: false)
-        tls.trusted = try store("ssl.truststore.location", or: "ssl.truststore.certificates")
-        tls.trusted?.password = self["ssl.truststore.password"]
-        tls.identity = try store("ssl.keystore.location", or: "ssl.keystore.certificate.chain")
-        tls.identity?.password = self["ssl.keystore.password"] ?? self["ssl.key.password"]
-        tls.privateKey = try store("ssl.key.location", or: "ssl.keystore.key")?.content
-        // Kafka turns the check off by an empty value, librdkafka by "none".
-        let check = "ssl.endpoint.identification.algorithm"
-        if values[check] != nil {
-            tls.checksHost = try choice(check, among: ["HTTPS", "NONE"]) == "HTTPS"
-        }
-        try tls.limit(toVersions: self["ssl.enabled.protocols"], suites: self["ssl.cipher.suites"])
-        return tls
-    }
-
-    private func store(_ location: String, or inline: String) throws -> TLSSettings.Store? {
-        if let text = self[inline] { return .init(content: Bytes(text)) }
-        return try self[location].map { try .init(at: $0, files) }
+        _ = try choice("ssl.endpoint.identification.algorithm", among: ["HTTPS", "NONE"])
+        return try TLSSettings(isServer: false, files: files) { values[$0] }
     }
 
     // MARK: Logins

@@ -80,6 +80,9 @@ extension ConfigurationValues {
             case "requested": .requested
             default: .none
             }
+        if side.isServer, settings.identity == nil {
+            throw TLSUnavailable("it has no certificate: set ssl.keystore.location")
+        }
         // Else everybody whom some public authority knows would be let in.
         if side.isServer, settings.clientCertificate != .none, settings.trusted == nil {
             throw TLSUnavailable(

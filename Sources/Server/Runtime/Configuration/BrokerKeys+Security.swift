@@ -47,24 +47,26 @@ extension ConfigurationKey {
 
     static let ofListeners = tlsKeys + loginKeys + ofMechanisms
 
+    private static let storeTypes = Limit.oneOfAnyCase(["jks", "pkcs12", "pem"])
+
     private static let tlsKeys: [ConfigurationKey] = [
         .init(
             "ssl.keystore.location", .string, default: nil, .high,
             """
-            The file with this node's certificate chain and private key, as PEM or PKCS#12. The \
-            format is detected from the content. Reloaded when it changes.
+            The file with this node's certificate chain and private key, as JKS, PKCS#12 or PEM. \
+            The format is detected from the content. Reloaded when it changes.
             """),
         .init(
-            "ssl.keystore.type", .string, default: nil, limit: .oneOf(["PEM", "PKCS12", "JKS"]),
+            "ssl.keystore.type", .string, default: nil, limit: storeTypes,
             .medium,
-            "Detected from the file's content. JKS stores are rejected, whatever this says."
+            "Detected from the file's content, whatever this says."
         ),
         .init(
             "ssl.keystore.password", .password, default: nil, .high,
-            "The password of a PKCS#12 truststore."),
+            "The password of a JKS or PKCS#12 key store."),
         .init(
             "ssl.key.password", .password, default: nil, .high,
-            "The password of an encrypted PEM private key."),
+            "The password of the private key, if it is not that of the key store."),
         .init(
             "ssl.keystore.certificate.chain", .password, default: nil, .high,
             "The certificate chain as PEM text, instead of a file."),
@@ -74,16 +76,16 @@ extension ConfigurationKey {
         .init(
             "ssl.truststore.location", .string, default: nil, .high,
             """
-            The file with the certificate authorities that sign clients and nodes, as PEM or \
-            PKCS#12. Required if ssl.client.auth asks for certificates.
+            The file with the certificate authorities that sign clients and nodes, as JKS, \
+            PKCS#12 or PEM. Required if ssl.client.auth asks for certificates.
             """),
         .init(
-            "ssl.truststore.type", .string, default: nil, limit: .oneOf(["PEM", "PKCS12", "JKS"]),
+            "ssl.truststore.type", .string, default: nil, limit: storeTypes,
             .medium,
             "Detected from the file's content, like ssl.keystore.type."),
         .init(
             "ssl.truststore.password", .password, default: nil, .high,
-            "The password of a PKCS#12 truststore."),
+            "The password of a JKS or PKCS#12 trust store."),
         .init(
             "ssl.truststore.certificates", .password, default: nil, .high,
             "The certificate authorities as PEM text, instead of a file."),
@@ -97,11 +99,12 @@ extension ConfigurationKey {
             """),
         .init(
             "ssl.enabled.protocols", .list, default: "TLSv1.2,TLSv1.3",
-            limit: .elements(["TLSv1.2", "TLSv1.3"]), .medium,
-            "The enabled TLS versions."),
+            limit: .elements(["TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"]),
+            .medium,
+            "The enabled TLS versions. Those before TLSv1.2 may be listed, and are never used."),
         .init(
             "ssl.cipher.suites", .list, default: "", .low,
-            "Cipher suites by their OpenSSL names. If empty, OpenSSL's defaults are used."),
+            "Cipher suites by Java's or OpenSSL's names. If empty, OpenSSL's defaults are used."),
         .init(
             "ssl.principal.mapping.rules", .string, default: "DEFAULT", .low,
             "How a certificate's subject maps to a principal: RULE:pattern/replacement/, or DEFAULT to keep it unchanged."
