@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Synchronization
 import Testing
 
@@ -119,6 +120,34 @@ struct EmbeddedFaultTests {
         #expect(left.count < 250 && left.suffix(5) == ["99", "99", "99", "99", "99"])
         for key in 0..<5 { #expect(try topic.newestValue(forKey: RecordBytes("\(key)")) == "99") }
         #expect(try topic.partition(0).endOffset == 500)
+    }
+
+    @Test("a key's newest value is found although compaction overtakes the search")
+    func compactionDuringSearch() throws {
+        let store = try open()
+        var settings = TopicSettings.compacted
+        settings.segmentBytes = RecordPuller.chunkBytes + 4096
+        let topic = try store.createTopic("t", settings: settings)
+        // It fills a chunk, so the search does not read on into newer records.
+        let large = RecordBytes([UInt8](repeating: 0x78, count: RecordPuller.chunkBytes))
+        try topic.append(large, key: "tea")
+        let (log, faults) = (try topic.partition(0).core.log, scene.faults)
+        faults.plan.withLock {
+            $0.onRead = {
+                // The search has found the segment, and reads it without the log's lock.
+                guard onAnotherThread({ log.state.withLockIfAvailable { _ in } != nil }) else {
+                    return
+                }
+                faults.plan.withLock { $0.onRead = nil }
+                #expect(throws: Never.self) {
+                    try topic.append("new", key: "tea")
+                    try topic.append(large, key: "other")
+                    try store.runHousekeeping()
+                }
+            }
+        }
+        #expect(try topic.newestValue(forKey: "tea") == "new")
+        #expect(try topic.values.count == 2, "the old value was compacted away")
     }
 
     @Test("the cursors' log is compacted too, and keeps every position")

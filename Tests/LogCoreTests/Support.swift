@@ -248,6 +248,8 @@ final class Faults: Sendable {
         var gate: SyncGate?
         /// Called with its path before a file or directory is synced, renamed or removed.
         var onDiskWait: (@Sendable (String) -> Void)?
+        /// Called before a file is read.
+        var onRead: (@Sendable () -> Void)?
     }
     let plan = Mutex(Plan())
     let syncs = Atomic<Int>(0)
@@ -375,6 +377,7 @@ final class FaultyFile: File {
         -> Int
     {
         faults.reads.add(1, ordering: .relaxed)
+        faults.plan.withLock { $0.onRead }?()
         return unsafe try inner.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {

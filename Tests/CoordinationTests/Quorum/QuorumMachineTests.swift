@@ -18,9 +18,11 @@ private struct Fixture {
     }
 
     /// A voter whose log has ten records of epoch 3, or these.
+    ///
+    /// - Parameter address: the node whose address it has; the log has that of node 1.
     init(
         election: ElectionState = ElectionState(epoch: LeaderEpoch(3)),
-        batches: [(recordCount: Int32, epoch: Int32)] = [(10, 3)]
+        batches: [(recordCount: Int32, epoch: Int32)] = [(10, 3)], address: Int32 = 1
     ) {
         let voters = (1...3 as ClosedRange<Int32>).map { QuorumVoter(at: Self.replica($0)) }
         var log = QuorumLog(
@@ -30,7 +32,7 @@ private struct Fixture {
         }
         machine = QuorumMachine(
             settings: QuorumSettings(
-                replica: Self.replica(1), endpoints: QuorumVoter.endpoints(of: BrokerID(1)),
+                replica: Self.replica(1), endpoints: QuorumVoter.endpoints(of: BrokerID(address)),
                 isController: true),
             log: log, election: election, random: SeededRandom(seed: 1), at: now)
         step(.timePassed)
@@ -443,6 +445,41 @@ struct QuorumLeaderTests {
         node.settle()
         #expect(node.fetches.count == before + 1)
         #expect(node.machine.log.end == Offset(10))
+    }
+
+    @Test("finishes a snapshot download although the leader rejects its new address")
+    func movedDuringDownload() throws {
+        var node = Fixture(address: 9)
+        node.ask(1, .beginEpoch(.init(leader: Fixture.peer(3), epoch: LeaderEpoch(4), voter: nil)))
+        let id = SnapshotID(endOffset: Offset(20), epoch: LeaderEpoch(4))
+        let (epoch, leader) = (LeaderEpoch(4), Fixture.peer(3))
+        var (next, rejections, isInstalling) = (0, 0, false)
+        while !isInstalling, next < 200 {
+            // Each step takes longer than the rest that follows a rejection.
+            node.now = node.now.adding(milliseconds: 30)
+            node.step(.timePassed)
+            try #require(next < node.effects.count)
+            switch node.effects[next] {
+            case .persist: node.step(.electionPersisted)
+            case .flush(let flush): node.step(.flushed(flush))
+            case .send(let sent, _, .fetch):
+                let result = QuorumAnswer.Result.needsSnapshot(id, highWatermark: nil)
+                node.step(.answered(sent, .init(epoch: epoch, leader: leader, result: result)))
+            case .send(let sent, _, .fetchSnapshot(let request)):
+                let piece = SnapshotPiece(
+                    id: id, size: 3, position: request.position, content: .received(Bytes("x")))
+                node.step(
+                    .answered(sent, .init(epoch: epoch, leader: leader, result: .snapshot(piece))))
+            case .send(let sent, _, .updateVoter):
+                rejections += 1
+                node.step(
+                    .answered(sent, .init(error: .voterNotFound, epoch: epoch, leader: leader)))
+            case .installSnapshot: isInstalling = true
+            default: break
+            }
+            next += 1
+        }
+        #expect(isInstalling && rejections > 0)
     }
 
     @Test("adds only a node that has the log, and removes only a voter that is there")
