@@ -75,7 +75,8 @@ struct BrokerSettingsTests {
         arguments: [
             "num.io.threads", "num.replica.fetchers", "background.threads",
             "num.recovery.threads.per.data.dir", "metric.reporters",
-            "listener.name.plaintext.num.network.threads",
+            "listener.name.plaintext.num.network.threads", "num.network.threads",
+            "group.consumer.assignment.interval.ms",
         ])
     func withoutEffect(name: String) throws {
         let fixture = try BrokerFixture()
@@ -93,7 +94,7 @@ struct BrokerSettingsTests {
         arguments: [
             ("node.id", "2", "start"), ("listeners", "PLAINTEXT://a:1", "start"),
             ("advertised.listeners", "PLAINTEXT://a:1", "start"),
-            ("num.network.threads", "2", "start"), ("log.dirs", "/x", "start"),
+            ("log.dirs", "/x", "start"),
             ("broker.heartbeat.interval.ms", "5", "start"),
             ("log.cleaner.threads", "none", "is not a whole number"),
             ("log.cleaner.threads", "0", "1 to 64"),

@@ -69,7 +69,7 @@ struct KafkaSettingsTests {
         arguments: [
             "ssl.provider=SunJSSE", "follower.fetch.last.tiered.offset.enable=true",
             "sasl.login.class=a.Login", "config.providers=file", "principal.builder.class=",
-            "config.providers.file.class=a.Provider",
+            "config.providers.file.class=a.Provider", "confluent.balancer.enable=true",
             "listener.name.plaintext.num.network.threads=5",
             "listener.name.plaintext.connections.max.idle.ms=5",
             "listener.name.controller.max.connections=5",

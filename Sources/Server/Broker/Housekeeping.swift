@@ -68,7 +68,7 @@ final class Housekeeping: Sendable {
         storage.keepHouse(now: clock.now(), view.now)
         clock.compare()
         publication.retry()
-        if storage.directories.allSatisfy(\.isOffline) { allOffline() }
+        if storage.isAllOffline(view.now.settings) { allOffline() }
     }
 
     /// Does `work` in the background, each time so long after it was last done. On the loop.

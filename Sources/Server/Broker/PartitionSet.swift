@@ -133,7 +133,9 @@ final class PartitionSet: Sendable {
                     partition.log.isDamaged || storage.directoryID(of: partition.log) == nil,
                     let image = now.image.partition(partition.id), canBeFilled(image)
                 else { continue }
-                replaceLog(of: partition) { storage.renew(partition.log) ?? partition.log }
+                replaceLog(of: partition) {
+                    storage.renew(partition.log, now.settings) ?? partition.log
+                }
                 isRenewed = true
             }
         }
@@ -241,7 +243,7 @@ final class PartitionSet: Sendable {
             replicas.partitions[topic.name] = served
         }
         let logs = storage.openLogs(
-            of: missing.map(\.replica), cordoned: settings.cordonedDirectories)
+            of: missing.map(\.replica), settings)
         var places: ReplicaPlaces = [:]
         for (new, log) in zip(missing, logs) {
             let id = new.replica.partition

@@ -36,7 +36,9 @@ final class Publication: Sendable {
             reportLack()
             if !changes.hasBrokerSettings { return }
             let settings = partitions.view.now.settings
-            for line in settings.warnings(after: before) { log(.warn, line) }
+            let unused = ConfigurationRules.warnings(
+                aboutFileOnlySettingsOf: settings, after: before)
+            for line in settings.warnings(after: before) + unused { log(.warn, line) }
             useSettings(settings)
         }
     }

@@ -158,7 +158,7 @@ struct Registration: Sendable {
         request.clusterId = member.feed.image.clusterID
         request.incarnationId = storage.incarnation
         request.rack = configuration.rack
-        request.logDirs = storage.directoryIDs
+        request.logDirs = storage.partitionPlaces(configuration).map { storage.directoryIDs[$0] }
         let last = member.feed.image.broker(node).flatMap {
             storage.hasAll(of: $0) ? $0.epoch : nil
         }

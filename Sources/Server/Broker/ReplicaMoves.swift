@@ -81,7 +81,8 @@ final class ReplicaMoves: Sendable {
 
     /// Begins to move a replica to the log directory at `path`.
     func begin(_ id: TopicPartition, to path: String) -> ErrorCode {
-        guard let target = storage.directories.first(where: { $0.path == path }) else {
+        let targets = storage.partitionPlaces(view.now.settings).map { storage.directories[$0] }
+        guard let target = targets.first(where: { $0.path == path }) else {
             let isUnusable = storage.unusableDirectories.contains(path)
             return isUnusable ? .kafkaStorageError : .logDirNotFound
         }

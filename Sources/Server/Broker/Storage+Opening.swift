@@ -7,7 +7,7 @@ extension Storage {
     /// are as clean as they were.
     ///
     /// A directory that cannot be used is left out, as in Kafka, unless it is or may be the one with
-    /// the cluster's metadata.
+    /// the cluster's metadata, or is a broker's last one for partitions.
     ///
     /// Where other controllers are named and nothing says which cluster the node is of, this waits until
     /// they do, or until all of them found one.
@@ -65,6 +65,10 @@ private struct StorageOpening {
         var hasMetadata: Bool { directories.contains { $0.log(MetadataLog.partition) != nil } }
         // The metadata may be in there: a new cluster is no way to find out.
         if !hasMetadata, let first = unusable.first { throw first.error }
+        try checkNoPartitionsApart()
+        try MetaProperties.followMetadataLog(
+            to: configuration.metadataLogDirectory, among: directories.map(\.path), node: node,
+            world: world)
         let cluster = try traces.flatMap { try search.cluster(by: $0, directories) }
         let claim = try MetaProperties.claim(
             directories.map(\.path),
@@ -80,10 +84,29 @@ private struct StorageOpening {
                 try? directory.close()
             }
         }
+        if let first = unusable.first, configuration.roles.contains(.broker),
+            unusable.count == configuration.partitionDirectories.count
+        {
+            throw first.error
+        }
         let storage = Storage(
             world: world, clusterID: claim.clusterID, directories: directories, directoryIDs: ids,
             newDirectories: claim.newDirectories, unusableDirectories: unusable.map(\.path))
         return (storage, claim.clusterID)
+    }
+
+    /// Refuses partitions in a directory that is the metadata log's alone: the controller does not know it.
+    private func checkNoPartitionsApart() throws(StartError) {
+        let paths = configuration.partitionDirectories
+        for directory in directories where !paths.contains(directory.path) {
+            let partitions = directory.logs.map(\.topicPartition).filter {
+                $0 != MetadataLog.partition
+            }
+            if partitions.isEmpty { continue }
+            throw .metadata(
+                "metadata.log.dir=\(directory.path) is not one of log.dirs, but holds partitions: "
+                    + "\(partitions.sorted().firstFew). Add it to log.dirs")
+        }
     }
 
     private func open(_ path: String) throws(LogError) -> LogDirectory {
@@ -91,8 +114,8 @@ private struct StorageOpening {
         let directory = try LogDirectory.open(
             path, world: world, defaults: .unclaimed,
             // A quarter of the process' descriptors for logs, the rest for connections.
-            openFiles: world.files.descriptorLimit / 4 / configuration.logDirectories.count,
-            producerBytes: producerBytes / configuration.logDirectories.count,
+            openFiles: world.files.descriptorLimit / 4 / configuration.partitionDirectories.count,
+            producerBytes: producerBytes / configuration.partitionDirectories.count,
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

@@ -59,21 +59,42 @@ extension Storage {
         directories.firstIndex { $0.log(log.topicPartition) === log }.map { directoryIDs[$0] }
     }
 
+    /// The indexes of the directories that may hold partitions. One that is the metadata log's alone
+    /// is opened, watched and closed like the others, but is unknown to clients and the controller.
+    func partitionPlaces(_ settings: BrokerConfiguration) -> [Int] {
+        let paths = settings.partitionDirectories
+        return directories.indices.filter { paths.contains(directories[$0].path) }
+    }
+
+    /// Whether no directory for partitions can be used any more.
+    func isAllOffline(_ settings: BrokerConfiguration) -> Bool {
+        partitionPlaces(settings).allSatisfy { directories[$0].isOffline }
+    }
+
+    /// Where new logs may go.
+    private struct Choice {
+        let places: [Int]
+        let cordoned: [String]
+    }
+
     /// The logs of replicas, in their order. Those that are not there are made: in the directory that
     /// the replica is assigned to, or else in the one that holds fewest. Does file work.
     ///
-    /// - Parameter cordoned: paths of directories that get no new logs, as long as there are others.
+    /// Cordoned directories get no new logs as long as there are others.
     func openLogs(
-        of replicas: [Replica], cordoned: [String]
+        of replicas: [Replica], _ settings: BrokerConfiguration
     ) -> [Result<Log, ReplicaProblem>] {
-        createTogether(replicas.filter { log(of: $0) == nil }, cordoned)
+        if replicas.isEmpty { return [] }
+        let choice = Choice(
+            places: partitionPlaces(settings), cordoned: settings.cordonedDirectories)
+        createTogether(replicas.filter { log(of: $0) == nil }, choice)
         return replicas.map { replica in
-            Result { () throws(ReplicaProblem) in try openLog(of: replica, cordoned) }
+            Result { () throws(ReplicaProblem) in try openLog(of: replica, choice) }
         }
     }
 
     private func openLog(
-        of replica: Replica, _ cordoned: [String]
+        of replica: Replica, _ choice: Choice
     ) throws(ReplicaProblem) -> Log {
         do throws(LogError) {
             if let directory = directory(of: replica), let log = directory.log(replica.partition) {
@@ -94,7 +115,7 @@ extension Storage {
         } catch {
             throw .log(error)
         }
-        let home = directories[try home(of: replica, directories.map(\.logCount), cordoned)]
+        let home = directories[try home(of: replica, directories.map(\.logCount), choice)]
         do throws(LogError) {
             if let other = home.log(replica.partition) {
                 let path = try home.setAside(replica.partition)
@@ -115,28 +136,30 @@ extension Storage {
     ///
     /// - Parameter counts: how many logs each directory holds.
     private func home(
-        of replica: Replica, _ counts: [Int], _ cordoned: [String]
+        of replica: Replica, _ counts: [Int], _ choice: Choice
     ) throws(ReplicaProblem) -> Int {
         let isWithheld = isWithheld(replica.partition.partition, of: replica.topicID)
-        if !isWithheld, let assigned = directoryIDs.firstIndex(of: replica.directory) {
+        if !isWithheld, let assigned = directoryIDs.firstIndex(of: replica.directory),
+            choice.places.contains(assigned)
+        {
             return assigned
         }
         let isFree = [DirectoryID.unassigned, DirectoryID.migrating].contains(replica.directory)
         guard replica.canBeFilled || isFree && !isWithheld else { throw .directoryMissing }
-        let online = directories.indices.filter { !directories[$0].isOffline }
-        let open = online.filter { !cordoned.contains(directories[$0].path) }
+        let online = choice.places.filter { !directories[$0].isOffline }
+        let open = online.filter { !choice.cordoned.contains(directories[$0].path) }
         return (open.isEmpty ? online : open).min { counts[$0] < counts[$1] } ?? 0
     }
 
     /// Makes new logs, each directory's together, so that a thousand partitions do not wait for
     /// thousands of syncs. What cannot be made so is left to `openLog`, which tries each by itself and
     /// says why not.
-    private func createTogether(_ missing: [Replica], _ cordoned: [String]) {
+    private func createTogether(_ missing: [Replica], _ choice: Choice) {
         if missing.count < 2 { return }
         var counts = directories.map(\.logCount)
         var shares = [[LogDirectory.NewLog]](repeating: [], count: directories.count)
         for replica in missing {
-            guard let home = try? home(of: replica, counts, cordoned),
+            guard let home = try? home(of: replica, counts, choice),
                 directories[home].log(replica.partition) == nil
             else { continue }
             counts[home] += 1
@@ -158,12 +181,13 @@ extension Storage {
     }
 
     /// Sets a damaged log aside and makes an empty one in its place; nil where that fails.
-    func renew(_ damaged: Log) -> Log? {
+    func renew(_ damaged: Log, _ settings: BrokerConfiguration) -> Log? {
         let id = damaged.topicPartition
         // An earlier attempt may have set it aside, and found no room for another.
         guard
             let home = directories.first(where: { $0.log(id) === damaged })
-                ?? directories.first(where: { !$0.isOffline && $0.log(id) == nil })
+                ?? partitionPlaces(settings).map({ directories[$0] })
+                .first(where: { !$0.isOffline && $0.log(id) == nil })
         else { return nil }
         do throws(LogError) {
             if home.log(id) === damaged {

@@ -33,7 +33,8 @@ struct DescribeLogDirsHandler: RequestHandler {
                     }
                 })
         }
-        for directory in storage.directories {
+        for place in storage.partitionPlaces(view.now.settings) {
+            let directory = storage.directories[place]
             var result = DescribeLogDirsResponse.DescribeLogDirsResult()
             result.logDir = directory.path
             if directory.isOffline {

@@ -7,7 +7,7 @@ extension BrokerConfiguration {
     /// Whether a start after a power cut has to end transactions, and can: acknowledged records may be
     /// lost, and one log directory has all partitions and coordinators.
     func recoversTransactions(in cluster: MetadataImage) -> Bool {
-        !topicDefaults.acknowledgesAfterFlush && logDirectories.count == 1 && quorum.isAlone
+        !topicDefaults.acknowledgesAfterFlush && partitionDirectories.count == 1 && quorum.isAlone
             && cluster.brokers.count == 1
     }
 }

@@ -32,7 +32,7 @@ final class ScrapeSource: MetricsSource {
         processStart = ProcessUsage.start(storage.world)
     }
 
-    var isHealthy: Bool { !storage.directories.allSatisfy(\.isOffline) }
+    var isHealthy: Bool { !storage.isAllOffline(view.now.settings) }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
         coordinators.groups.overviews { [self] groups in

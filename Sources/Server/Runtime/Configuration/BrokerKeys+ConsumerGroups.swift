@@ -30,7 +30,7 @@ extension ConfigurationKey {
             "The maximum for group.consumer.heartbeat.interval.ms."),
         .init(
             "group.consumer.assignment.interval.ms", .int, default: "1000", limit: .atLeast(0),
-            .medium,
+            .medium, update: .clusterWide, effect: .onlyFromFile,
             """
             The minimum time in milliseconds between assignments of a consumer protocol group. \
             Members that join or leave meanwhile share the next one; 0 assigns on every change. A \

@@ -32,10 +32,8 @@ extension ConfigurationKey {
             "An older alternative to inter.broker.listener.name. Set only one of them."),
         .init(
             "num.network.threads", .int, default: nil, limit: .between(1, 1024), .high,
-            """
-            The number of event loops that serve connections; one per processor by default. Unlike \
-            in Kafka, it is read only at startup, because a connection stays on its loop.
-            """),
+            update: .clusterWide, effect: .onlyFromFile,
+            "The number of event loops that serve connections; one per processor by default."),
         .init(
             "socket.send.buffer.bytes", .int, default: "-1", limit: .atLeast(-1), .high,
             "The socket send buffer of each connection; -1 lets the kernel decide."),

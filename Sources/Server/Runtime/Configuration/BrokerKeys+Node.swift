@@ -24,8 +24,8 @@ extension ConfigurationKey {
             automatically. If not set, log.dir is used.
             """),
         .init(
-            "log.dir", .string, default: "./apus-data", .high,
-            "The directory that holds partitions, if log.dirs is not set."),
+            "log.dir", .list, default: "./apus-data", .high,
+            "The directories that hold partitions, if log.dirs is not set."),
         .init(
             "cordoned.log.dirs", .list, default: "", .medium, update: .clusterWide,
             """
@@ -37,8 +37,9 @@ extension ConfigurationKey {
         .init(
             "metadata.log.dir", .string, default: nil, .high,
             """
-            The directory of the metadata log: one of log.dirs, by default the first. The broker \
-            does not start if the log is in a different one.
+            The directory of the metadata log: by default the first of log.dirs. It gets \
+            partitions only if it is one of log.dirs. The node does not start if the log is in a \
+            different one.
             """
         ),
         .init(

@@ -107,6 +107,7 @@ package enum ConfigurationDocumentation {
     private static func meaning(_ key: ConfigurationKey) -> String {
         switch key.effect {
         case .full: key.documentation
+        case .onlyFromFile: "\(key.documentation) *A change at run time has no effect.*"
         case .none(let reason): "\(key.documentation) *No effect: \(reason).*"
         }
     }

@@ -28,6 +28,8 @@ package struct ConfigurationKey: Sendable {
         case full
         /// Kept, shown and validated, but nothing acts on it; the sentence says what is missing.
         case none(String)
+        /// The value at the start counts. A change at run time, which Kafka acts on, is only kept.
+        case onlyFromFile
     }
 
     /// A broker setting that supplies the default of a topic's or a group's, and how its unit

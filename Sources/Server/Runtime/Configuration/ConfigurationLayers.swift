@@ -19,6 +19,8 @@ struct ConfigurationLayers: Sendable {
     var forCluster: [String: String] = [:]
     /// Set while running, for this broker.
     var forBroker: [String: String] = [:]
+    /// `log.dir` names one directory, whatever commas it has.
+    var isLogDirOnePath = false
 
     /// The same with other settings that were changed while the broker runs, as far as they pass.
     func applying(
@@ -80,7 +82,9 @@ struct ConfigurationLayers: Sendable {
         changed(name) ?? atStart[name] ?? ConfigurationKey.broker(name)?.defaultText
     }
 
-    var values: ConfigurationValues { ConfigurationValues { value($0) } }
+    var values: ConfigurationValues {
+        ConfigurationValues(isLogDirOnePath: isLogDirOnePath) { value($0) }
+    }
 }
 
 /// Values by name as the types the server works with.
@@ -88,6 +92,7 @@ struct ConfigurationLayers: Sendable {
 /// The names are of declared keys and the texts have been checked, so what cannot be read is a
 /// mistake in a declaration, not in the input.
 struct ConfigurationValues {
+    var isLogDirOnePath = false
     let text: (String) -> String?
 
     func optionalText(_ name: String) -> String? { text(name).map(ConfigurationText.trim) }

@@ -2,19 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-extension ConfigurationValues {
-    /// As `log.dirs` names them, or else `log.dir`.
-    var logDirectories: [String] {
-        let several = list("log.dirs")
-        return (several.isEmpty ? [string("log.dir")] : several).map(ConfigurationText.directory)
-    }
-
-    /// nil where none is set.
-    var metadataLogDirectory: String? {
-        optionalText("metadata.log.dir").map(ConfigurationText.directory)
-    }
-}
-
 /// What must hold between settings.
 extension ConfigurationLoader {
     mutating func checkNode() {
@@ -33,23 +20,6 @@ extension ConfigurationLoader {
 
     var roles: Set<ProcessRole> {
         Set(values.list("process.roles").compactMap(ProcessRole.init))
-    }
-
-    mutating func checkDirectories() {
-        let directories = values.logDirectories
-        if directories == [""] {
-            refuse("log.dir", because: "neither log.dirs nor log.dir names a directory")
-        } else if directories.contains(where: \.isEmpty) {
-            refuse("log.dirs", because: "log.dirs has an empty entry")
-        } else if Set(directories).count < directories.count {
-            refuse("log.dirs", because: "log.dirs names a directory twice")
-        } else if let metadata = values.metadataLogDirectory, !directories.contains(metadata) {
-            refuse(
-                "metadata.log.dir", "log.dirs", "log.dir",
-                because: "metadata.log.dir=\(metadata) is not one of log.dirs"
-                    + " (\(directories.joined(separator: ","))): name one of them, or name it there"
-                    + " too")
-        }
     }
 
     /// Who votes, and how this node finds them.

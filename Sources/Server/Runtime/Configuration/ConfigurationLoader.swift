@@ -22,12 +22,15 @@ package struct ConfigurationLoader {
     private var layers = ConfigurationLayers()
     let hostName: String
 
-    /// - Parameter hostName: what clients are told to connect to where a listener names no host.
+    /// - Parameters:
+    ///   - hostName: what clients are told to connect to where a listener names no host.
+    ///   - files: where the node's directories are. Looked at only if `log.dir` has a comma.
     package static func load(
-        _ properties: [Property], hostName: String
+        _ properties: [Property], hostName: String, files: any FileSystem = PosixFileSystem()
     ) throws(ConfigurationProblems) -> (configuration: BrokerConfiguration, warnings: [String]) {
         var loader = ConfigurationLoader(hostName: hostName)
         loader.take(properties)
+        loader.chooseLogDir(files)
         let addresses = loader.checkTogether()
         if !loader.problems.isEmpty { throw ConfigurationProblems(lines: loader.problems) }
         if !loader.ignoredNames.isEmpty {
@@ -46,6 +49,19 @@ package struct ConfigurationLoader {
         var loader = ConfigurationLoader(hostName: "localhost")
         loader.layers = layers
         return (loader.checkTogether(), loader.problems)
+    }
+
+    /// Decides what `log.dir` means.
+    private mutating func chooseLogDir(_ files: any FileSystem) {
+        let isDefault = [nil, "\(DaemonCommandLine.Daemon.controllerd)"]
+            .contains(written["log.dir"]?.origin)
+        if isDefault, roles == [.controller], let metadata = layers.atStart["metadata.log.dir"] {
+            // A controller that is given only this directory needs no other.
+            layers.atStart["log.dir"] = metadata
+            layers.isLogDirOnePath = true
+        } else if findsDataInWholeLogDir(files) {
+            layers.isLogDirOnePath = true
+        }
     }
 
     /// Finds what is wrong between values.

@@ -52,6 +52,15 @@ package enum ConfigurationRules {
         return key.update == .readOnly ? readAtStart(name) : nil
     }
 
+    /// The warnings for changes at run time that Kafka acts on, of settings that count here only in the file.
+    static func warnings(
+        aboutFileOnlySettingsOf now: BrokerConfiguration, after before: BrokerConfiguration
+    ) -> [String] {
+        now.layers.changedNames.filter { now.layers.changed($0) != before.layers.changed($0) }
+            .compactMap { ConfigurationKey.broker($0) }.filter { $0.effect == .onlyFromFile }
+            .map { $0.warning("it is read only from server.properties, at startup") }
+    }
+
     private static func readAtStart(_ name: String) -> String {
         "\(name) is read only at startup: set it in server.properties and restart"
     }

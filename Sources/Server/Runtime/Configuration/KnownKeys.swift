@@ -58,7 +58,9 @@ enum KnownKeys {
     static func isSecret(_ name: String) -> Bool {
         [".password", ".passphrase", ".secret", ".key", ".jaas.config"]
             .contains(where: name.hasSuffix)
-            || ["rlmm.config.", "rsm.config.", "config.providers."].contains { name.contains($0) }
+            || ["rlmm.config.", "rsm.config.", "config.providers.", "confluent."].contains {
+                name.contains($0)
+            }
     }
 
     private static let changeablePrefixes = [
@@ -111,7 +113,8 @@ enum KnownKeys {
     ]
 
     static let acceptedPrefixes: [String] = [
-        "config.providers.", "delegation.token.", "password.encoder.", "rlmm.config.",
+        "config.providers.", "confluent.", "delegation.token.", "log4j.", "password.encoder.",
+        "rlmm.config.",
         "rsm.config.", "remote.log.", "group.coordinator.", "group.share.", "group.streams.",
         "share.coordinator.",
     ]
