@@ -40,7 +40,7 @@ struct Logins {
             attempts.remove(at: own)
         }
         if sessions.count == Self.sessionLimit {
-            sessions.remove(at: sessions.firstIndex { $0.user == user } ?? 0)
+            sessions.remove(at: sessions.firstIndex { $0.user?.exact == user?.exact } ?? 0)
         }
         let end = now.adding(milliseconds: Self.sessionMilliseconds)
         sessions.append(Session(token: Secret(token), user: user, revision: revision, end: end))

@@ -130,8 +130,8 @@ struct GroupMembershipTests {
 @Suite("The range assignor")
 struct RangeAssignorTests {
     private func shares(
-        _ members: [RangeAssignor.Subscription], _ counts: [String: Int32]
-    ) -> [String: [String]] {
+        _ members: [RangeAssignor.Subscription], _ counts: [ExactString: Int32]
+    ) -> [ExactString: [String]] {
         RangeAssignor.assign(members, counts: counts).mapValues { $0.map(\.description) }
     }
 

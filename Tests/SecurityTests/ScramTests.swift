@@ -51,6 +51,13 @@ import Testing
         return try server.take(try client.answer(to: challenge))
     }
 
+    @Test("a combining mark in a name does not join the separator before it")
+    func combiningMark() throws {
+        let user = "\u{301}a,\u{301}"
+        let error = try #require(throws: LoginRefused.self) { try login(user, "pen") }
+        #expect(error.description == "'\(user)' is unknown, or the password is wrong")
+    }
+
     @Test("a wrong password and an unknown user fail at the same step, with the same words")
     func wrong() throws {
         for user in ["user", "nobody"] {

@@ -59,10 +59,10 @@ extension Admin {
         _ ask: @escaping @Sendable (BrokerConnection, MonotonicTime) async throws -> Answer
     ) async throws -> Answer {
         let deadline = deadline
-        let answers: [String: Outcome<Answer>] = try await cluster.askCoordinators(
+        let answers: [ExactString: Outcome<Answer>] = try await cluster.askCoordinators(
             of: [group], by: deadline
         ) { share in
-            [group: .success(try await ask(share.connection, deadline))]
+            [group.exact: .success(try await ask(share.connection, deadline))]
         }
         guard let answer = answers[group] else {
             throw ClientError.refused(.coordinatorNotAvailable, "group \"\(group)\"")
@@ -109,7 +109,7 @@ extension CommittedOffset {
             offsets[partition] = CommittedOffset(
                 offset: Offset(offset), metadata: metadata ?? "")
         }
-        let answered = response.groups.first { $0.groupId == group }
+        let answered = response.groups.first { $0.groupId.exact == group.exact }
         let code = answered?.errorCode ?? response.errorCode
         // A broker may say so of a group without offsets.
         if code == ErrorCode.groupIdNotFound.rawValue { return [:] }

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusWireProtocol
 
 extension Admin {
@@ -14,19 +14,20 @@ extension Admin {
             }
             return .success(response.groups.map { ListedGroup($0, share.broker) })
         }
-        return GroupListing(groups: groups.sorted { $0.id < $1.id }, failures: failures)
+        return GroupListing(groups: groups.sorted { $0.id.exact < $1.id.exact }, failures: failures)
     }
 
     /// State and members of groups, of either protocol. A group that does not exist is `missing`.
-    package func describe(groups: [String]) async throws -> [String: Outcome<GroupDescription>] {
+    package func describe(groups: [String]) async throws -> [ExactString: Outcome<GroupDescription>]
+    {
         let deadline = deadline
         return try await cluster.askCoordinators(of: groups, by: deadline) {
             share in
             let (connection, coordinator) = (share.connection, share.broker)
-            var described: [String: Outcome<GroupDescription>] = [:]
+            var described: [ExactString: Outcome<GroupDescription>] = [:]
             if connection.knows(.consumerGroupDescribe) {
                 var request = ConsumerGroupDescribeRequest()
-                request.groupIds = share.keys
+                request.groupIds = share.keys.map(\.text)
                 let response = try await connection.call(request, by: deadline)
                 for group in response.groups {
                     described[group.groupId] = GroupDescription.outcome(group, coordinator)
@@ -36,7 +37,7 @@ extension Admin {
             let others = share.keys.filter { described[$0]?.isOfOldProtocol ?? true }
             if others.isEmpty { return described }
             var request = DescribeGroupsRequest()
-            request.groups = others
+            request.groups = others.map(\.text)
             let response = try await connection.call(request, by: deadline)
             for group in response.groups {
                 described[group.groupId] = GroupDescription.outcome(group, coordinator)
@@ -46,13 +47,13 @@ extension Admin {
     }
 
     /// Deletes groups without members, and their offsets.
-    package func delete(groups: [String]) async throws -> [String: Outcome<Void>] {
+    package func delete(groups: [String]) async throws -> [ExactString: Outcome<Void>] {
         let deadline = deadline
         return try await cluster.askCoordinators(of: groups, by: deadline) {
             share in
             var request = DeleteGroupsRequest()
-            request.groupsNames = share.keys
-            var deleted: [String: Outcome<Void>] = [:]
+            request.groupsNames = share.keys.map(\.text)
+            var deleted: [ExactString: Outcome<Void>] = [:]
             for result in try await share.connection.call(request, by: deadline).results {
                 let error = ClientError(group: result.groupId, result.errorCode)
                 deleted[result.groupId] = error.map { .failure($0) } ?? .success(())
@@ -98,7 +99,7 @@ extension GroupDescription {
             GroupDescription(
                 id: group.groupId, kind: .consumer, state: group.groupState,
                 assignor: group.assignorName, epoch: group.groupEpoch, coordinator: coordinator,
-                members: group.members.map(GroupMember.init).sorted { $0.id < $1.id }))
+                members: group.members.map(GroupMember.init).sorted { $0.id.exact < $1.id.exact }))
     }
 
     fileprivate static func outcome(
@@ -116,7 +117,7 @@ extension GroupDescription {
                 id: group.groupId, kind: .classic, state: group.groupState,
                 assignor: group.protocolData, epoch: nil, coordinator: coordinator,
                 members: group.members.map { GroupMember($0, isConsumer: isConsumer) }
-                    .sorted { $0.id < $1.id }))
+                    .sorted { $0.id.exact < $1.id.exact }))
     }
 }
 

@@ -65,19 +65,19 @@ extension Admin {
                         producer: ProducerID(state.producerId), coordinator: share.broker)
                 })
         }
-        return (listed.sorted { $0.id < $1.id }, failures)
+        return (listed.sorted { $0.id.exact < $1.id.exact }, failures)
     }
 
     /// The states of transactional ids. One that the coordinator does not know is `missing`.
     package func describe(
         transactions ids: [String]
-    ) async throws -> [String: Outcome<TransactionDescription>] {
+    ) async throws -> [ExactString: Outcome<TransactionDescription>] {
         let deadline = deadline
         return try await cluster.askCoordinators(of: ids, kind: .transactions, by: deadline) {
             share in
             var request = DescribeTransactionsRequest()
-            request.transactionalIds = share.keys
-            var described: [String: Outcome<TransactionDescription>] = [:]
+            request.transactionalIds = share.keys.map(\.text)
+            var described: [ExactString: Outcome<TransactionDescription>] = [:]
             for state in try await share.connection.call(request, by: deadline).transactionStates {
                 let id = state.transactionalId
                 if state.errorCode == ErrorCode.transactionalIdNotFound.rawValue {
@@ -95,7 +95,7 @@ extension Admin {
     /// Fences the producer with the id, which ends its open transaction.
     package func abort(transaction id: String, timeout: Int32) async throws {
         let deadline = deadline
-        let answers: [String: Outcome<Void>] = try await cluster.askCoordinators(
+        let answers: [ExactString: Outcome<Void>] = try await cluster.askCoordinators(
             of: [id], kind: .transactions, by: deadline
         ) { share in
             var request = InitProducerIdRequest()
@@ -104,7 +104,7 @@ extension Admin {
             // Until the transaction has ended the answer is one to try again after.
             let response = try await share.connection.call(request, by: deadline)
             let error = ClientError(response.errorCode, "transaction \"\(id)\"")
-            return [id: error.map { .failure($0) } ?? .success(())]
+            return [id.exact: error.map { .failure($0) } ?? .success(())]
         }
         try (answers[id] ?? .failure(.missing(.transaction(id)))).get()
     }

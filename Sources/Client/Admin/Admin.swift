@@ -85,7 +85,7 @@ extension Admin {
 extension Sequence {
     /// Groups of elements by their topic, topics and elements in order of appearance.
     func byTopic(_ topic: (Element) -> String) -> [(name: String, elements: [Element])] {
-        var places: [String: Int] = [:]
+        var places: [ExactString: Int] = [:]
         var groups: [(name: String, elements: [Element])] = []
         for element in self {
             let name = topic(element)

@@ -45,12 +45,13 @@ extension Cluster {
     nonisolated func askCoordinators<Answer: Sendable>(
         of ids: [String], kind: CoordinatorKind = .groups, by deadline: MonotonicTime,
         _ ask:
-            @escaping @Sendable (BrokerShare<String>) async throws
-            -> [String: Answered<Answer>]
-    ) async throws -> [String: Answered<Answer>] {
+            @escaping @Sendable (BrokerShare<ExactString>) async throws
+            -> [ExactString: Answered<Answer>]
+    ) async throws -> [ExactString: Answered<Answer>] {
         try await scatter(
-            ids, by: deadline,
-            route: { ids, _ in try await self.coordinators(of: ids, kind, by: deadline) },
+            ids.map(\.exact), by: deadline,
+            route: { ids, _ in try await self.coordinators(of: ids.map(\.text), kind, by: deadline)
+            },
             ask: ask)
     }
 
@@ -77,10 +78,10 @@ extension Cluster {
         of group: String, _ request: Request
     ) async throws -> Request.Response {
         let deadline = deadline
-        let answers: [String: Answered<Request.Response>] = try await askCoordinators(
+        let answers: [ExactString: Answered<Request.Response>] = try await askCoordinators(
             of: [group], by: deadline
         ) { share in
-            [group: .success(try await share.connection.call(request, by: deadline))]
+            [group.exact: .success(try await share.connection.call(request, by: deadline))]
         }
         return try (answers[group] ?? .failure(.missing(.group(group)))).get()
     }
@@ -102,7 +103,7 @@ extension Cluster {
     private func leaders(
         of partitions: [TopicPartition], by deadline: MonotonicTime
     ) async throws -> [TopicPartition: Routed] {
-        let names = Set(partitions.map(\.topic)).sorted()
+        let names = partitions.map(\.topic).exactSet.sortedTexts
         let response = try await metadata(of: names, by: deadline)
         let metadata = ClusterMetadata(response)
         var leaders: [TopicPartition: BrokerID?] = [:]
@@ -129,7 +130,7 @@ extension Cluster {
 
     func coordinators(
         of ids: [String], _ kind: CoordinatorKind = .groups, by deadline: MonotonicTime
-    ) async throws -> [String: Routed] {
+    ) async throws -> [ExactString: Routed] {
         let connection = try await anyConnection(by: deadline)
         if try connection.version(of: FindCoordinatorRequest.self) >= 4 {
             var request = FindCoordinatorRequest()
@@ -137,7 +138,7 @@ extension Cluster {
             let response = try await connection.call(request, by: deadline)
             return route(response.coordinators, kind)
         }
-        var routes: [String: Routed] = [:]
+        var routes: [ExactString: Routed] = [:]
         for id in ids {
             var request = FindCoordinatorRequest()
             (request.key, request.keyType) = (id, kind.rawValue)
@@ -156,8 +157,8 @@ extension Cluster {
 
     private func route(
         _ coordinators: [FindCoordinatorResponse.Coordinator], _ kind: CoordinatorKind
-    ) -> [String: Routed] {
-        var routes: [String: Routed] = [:]
+    ) -> [ExactString: Routed] {
+        var routes: [ExactString: Routed] = [:]
         for found in coordinators {
             if let error = ClientError(
                 found.errorCode, kind.subject(found.key), reason: found.errorMessage)

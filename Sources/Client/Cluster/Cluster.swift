@@ -37,7 +37,7 @@ package actor Cluster {
     private var controller: BrokerID?
     /// The topics that were asked for by name, as they were told last: no more than the program
     /// names.
-    private var known: [String: ClusterMetadata.Topic] = [:]
+    private var known: [ExactString: ClusterMetadata.Topic] = [:]
 
     /// Starts the event loop; connects to nobody yet.
     package init(_ configuration: ClusterConfiguration, world: World) throws {

@@ -20,11 +20,11 @@ package struct ClusterMetadata: Sendable {
     /// In the order of their names.
     package let topics: [Topic]
     /// Why topics that were asked for by name are not among them.
-    let refusals: [String: ClientError]
+    let refusals: [ExactString: ClientError]
 
     /// A topic that was asked for by name; throws why it is not there.
     package func topic(_ name: String) throws -> Topic {
-        if let topic = topics.first(where: { $0.name == name }) { return topic }
+        if let topic = topics.first(where: { $0.name.exact == name.exact }) { return topic }
         throw refusals[name] ?? .missing(.topic(name))
     }
 
@@ -80,8 +80,8 @@ extension ClusterMetadata.Topic {
 }
 
 extension MetadataResponse {
-    fileprivate var refusals: [String: ClientError] {
-        var refusals: [String: ClientError] = [:]
+    fileprivate var refusals: [ExactString: ClientError] {
+        var refusals: [ExactString: ClientError] = [:]
         for topic in topics {
             guard let name = topic.name,
                 let error = ClientError(topic: name, topic.errorCode)

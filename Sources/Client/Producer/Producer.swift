@@ -13,7 +13,7 @@ internal import ApusWireProtocol
 package actor Producer {
     private let cluster: Cluster
     package nonisolated let configuration: ProducerConfiguration
-    private var topics: [String: Route] = [:]
+    private var topics: [ExactString: Route] = [:]
     private var lanes: [TopicPartition: Lane] = [:]
     private let identities: ProducerIdentitySource
     private var report = ProducerReport()

@@ -26,7 +26,7 @@ package enum AccessResourceType: Int8, Sendable, CaseIterable, Comparable {
 }
 
 /// One thing that a client may want to touch.
-package struct AccessResource: Hashable, Sendable {
+package struct AccessResource: Sendable {
     package let type: AccessResourceType
     package let name: String
 
@@ -60,14 +60,24 @@ package struct AccessPattern: Hashable, Comparable, Sendable {
     package static let wildcard = "*"
     var isOfAll: Bool { kind == .literal && name == Self.wildcard }
 
+    package static func == (left: Self, right: Self) -> Bool {
+        (left.type, left.kind, left.name.exact) == (right.type, right.kind, right.name.exact)
+    }
+
     package static func < (left: Self, right: Self) -> Bool {
-        (left.type, left.kind, left.name) < (right.type, right.kind, right.name)
+        (left.type, left.kind, left.name.exact) < (right.type, right.kind, right.name.exact)
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(type)
+        hasher.combine(kind)
+        hasher.combine(name.exact)
     }
 
     package func matches(_ name: String) -> Bool {
         switch kind {
-        case .literal: self.name == name || self.name == Self.wildcard
-        case .prefixed: name.hasPrefix(self.name)
+        case .literal: self.name.exact == name.exact || self.name == Self.wildcard
+        case .prefixed: name.exact.hasPrefix(self.name)
         }
     }
 }

@@ -4,8 +4,8 @@ internal import Synchronization
 
 /// All access rules of a cluster, found by the resource that somebody wants and by who that is.
 ///
-/// Names are the same here where they are for the tables of groups and topics: by their characters, not by their
-/// bytes. Else another spelling would be a way around a denial.
+/// Names are compared by their bytes, as in the tables of groups and topics. If either took two Unicode forms
+/// for one name, the other form would be a way around a denial.
 package struct AccessRules: Equatable, Sendable {
     package typealias Entry = (id: UUID128, rule: AccessRule)
     /// The rules of one pattern. No value is empty.
@@ -17,8 +17,6 @@ package struct AccessRules: Equatable, Sendable {
     private var rangeCount = 0
     /// How long prefixes are, and how many patterns have that length: only these are looked for.
     private var prefixLengths: [Int: Int] = [:]
-    /// Prefixes that are not ASCII: names that begin so may have other bytes.
-    private var foreignPrefixes = 0
     /// Changes whenever a rule is added or removed: the sum of their ids, which are random.
     private(set) var digest: UInt64 = 0
 
@@ -29,9 +27,12 @@ package struct AccessRules: Equatable, Sendable {
     package var all: [Entry] { Self.sorted(zip(byID.keys, byID.values).map { ($0, $1) }) }
 
     static func sorted(_ entries: [Entry]) -> [Entry] {
-        func order(_ entry: Entry) -> (AccessPattern, String, String, Int8, UUID128) {
+        func order(_ entry: Entry) -> (AccessPattern, ExactString, String, Int8, UUID128) {
             let rule = entry.rule
-            return (rule.pattern, rule.principal.name, rule.host, rule.operation.rawValue, entry.id)
+            return (
+                rule.pattern, rule.principal.name.exact, rule.host, rule.operation.rawValue,
+                entry.id
+            )
         }
         return entries.sorted { order($0) < order($1) }
     }
@@ -71,14 +72,6 @@ package struct AccessRules: Equatable, Sendable {
             byPattern[AccessPattern(type: resource.type, kind: kind, name: name)].map(body) ?? true
         }
         guard visit(.literal, resource.name), visit(.literal, AccessPattern.wildcard) else {
-            return
-        }
-        if foreignPrefixes > 0 || !resource.name.utf8.allSatisfy({ $0 < 0x80 }) {
-            let first = AccessPattern(type: resource.type, kind: .prefixed, name: "")
-            for pattern in byPattern.keys.from(first) {
-                if pattern.type != resource.type || pattern.kind != .prefixed { return }
-                if pattern.matches(resource.name), !visit(.prefixed, pattern.name) { return }
-            }
             return
         }
         for length in prefixLengths.keys where length <= resource.name.utf8.count {
@@ -170,7 +163,6 @@ package struct AccessRules: Equatable, Sendable {
 
     private mutating func countPrefix(_ pattern: AccessPattern, _ change: Int) {
         guard pattern.kind == .prefixed else { return }
-        if !pattern.name.utf8.allSatisfy({ $0 < 0x80 }) { foreignPrefixes += change }
         let length = pattern.name.utf8.count
         let count = prefixLengths[length, default: 0] + change
         prefixLengths[length] = count == 0 ? nil : count

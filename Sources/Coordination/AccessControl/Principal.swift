@@ -14,15 +14,20 @@ package struct Principal: Hashable, Sendable, CustomStringConvertible {
 
     /// Reads `Type:name`; nil for another form.
     package init?(_ text: some StringProtocol) {
-        guard let colon = text.firstIndex(of: ":"), colon > text.startIndex else { return nil }
-        type = String(text[..<colon])
-        name = String(text[text.index(after: colon)...])
+        let bytes = text.utf8
+        guard let colon = bytes.firstIndex(of: UInt8(ascii: ":")), colon > bytes.startIndex else {
+            return nil
+        }
+        type = String(decoding: bytes[..<colon], as: UTF8.self)
+        name = String(decoding: bytes[colon...].dropFirst(), as: UTF8.self)
         if name.isEmpty { return nil }
     }
 
     package static func == (left: Self, right: Self) -> Bool {
-        left.name.isSpelt(as: right.name) && left.type.isSpelt(as: right.type)
+        left.name.exact == right.name.exact && left.type.exact == right.type.exact
     }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(name.exact) }
 
     /// Who has not said who he is.
     package static let anonymous = Principal(user: "ANONYMOUS")

@@ -1,4 +1,5 @@
 import ApusPrimitives
+internal import ApusPrimitives
 package import ApusWireProtocol
 
 extension ControllerMachine {
@@ -187,16 +188,17 @@ package struct AccessRuleFilter: Sendable {
     func matches(_ other: AccessPattern) -> Bool {
         guard type == nil || other.type == type else { return false }
         return switch pattern {
-        case .any: name == nil || other.name == name
+        case .any: name == nil || other.name.exact == name?.exact
         case .match: name.map { other.matches($0) } ?? true
-        case .exactly(let kind): other.kind == kind && (name == nil || other.name == name)
+        case .exactly(let kind):
+            other.kind == kind && (name == nil || other.name.exact == name?.exact)
         }
     }
 
     package func matches(_ rule: AccessRule) -> Bool {
         matches(rule.pattern)
-            && (principal == nil || rule.principal.description == principal)
-            && (host == nil || rule.host == host)
+            && (principal == nil || rule.principal.description.exact == principal?.exact)
+            && (host == nil || rule.host.exact == host?.exact)
             && (operation == nil || rule.operation == operation)
             && (permission == nil || rule.permission == permission)
     }

@@ -9,8 +9,8 @@ extension ControllerMachine {
         _ request: CreatePartitionsRequest, _ context: DecisionContext,
         forwarding: Forwarding? = nil
     ) -> Decision<CreatePartitionsResponse> {
-        let duplicates = repeated(in: request.topics.lazy.map(\.name))
-        var answered: Set<String> = []
+        let duplicates = repeated(in: request.topics.lazy.map(\.name.exact))
+        var answered: Set<ExactString> = []
         var response = CreatePartitionsResponse()
         var records: [MetadataRecord] = []
         for topic in request.topics where answered.insert(topic.name).inserted {

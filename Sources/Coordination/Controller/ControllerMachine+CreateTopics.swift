@@ -19,9 +19,9 @@ extension ControllerMachine {
     ) -> Decision<CreateTopicsResponse> {
         var response = CreateTopicsResponse()
         var records: [MetadataRecord] = []
-        let duplicates = repeated(in: request.topics.lazy.map(\.name))
+        let duplicates = repeated(in: request.topics.lazy.map(\.name.exact))
         let tooMany = tooManyPartitions(in: request)
-        var answered: Set<String> = []
+        var answered: Set<ExactString> = []
         var planned = PlannedNames()
         for topic in request.topics where answered.insert(topic.name).inserted {
             do throws(Refusal) {
@@ -62,7 +62,7 @@ extension ControllerMachine {
 
     /// Topics of the same request that will exist if it is committed.
     private struct PlannedNames {
-        var byConfusionKey: [String: String] = [:]
+        var byConfusionKey: [ExactString: String] = [:]
 
         mutating func add(_ name: String) {
             if let key = TopicName.confusionKey(of: name) { byConfusionKey[key] = name }

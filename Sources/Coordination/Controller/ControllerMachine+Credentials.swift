@@ -16,7 +16,7 @@ extension ControllerMachine {
             + request.upsertions.map { Named($0.name, $0.mechanism) }
         let repeated = Dictionary(grouping: named) { $0 }.filter { $0.value.count > 1 }.keys
         let twice = Set(repeated.map(\.user))
-        var refusals: [String: Refusal] = [:]
+        var refusals: [ExactString: Refusal] = [:]
         for user in twice {
             refusals[user] = Refusal(
                 .duplicateResource, "The user is named twice for one mechanism.")
@@ -41,10 +41,10 @@ extension ControllerMachine {
                 .userScramCredential(try Self.record(upsertion, makeKeys))
             }
         }
-        var seen: Set<String> = []
+        var seen: Set<ExactString> = []
         for user in named.map(\.user) where seen.insert(user).inserted {
             var result = AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult()
-            result.user = user
+            result.user = user.text
             if let refusal = refusals[user] {
                 (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
             }
@@ -62,11 +62,11 @@ extension ControllerMachine {
     }
 
     private struct Named: Hashable {
-        let user: String
+        let user: ExactString
         let mechanism: Int8
 
         init(_ user: String, _ mechanism: Int8) {
-            self.user = user
+            self.user = user.exact
             self.mechanism = mechanism
         }
     }

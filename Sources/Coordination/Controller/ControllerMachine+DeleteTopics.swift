@@ -72,12 +72,12 @@ extension ControllerMachine {
 
 /// The topics that a request meant when it was first sent.
 private struct EarlierTargets {
-    private let ids: [String: TopicID]
+    private let ids: [ExactString: TopicID]
     private let names: [TopicID: String]
 
     init(_ forwarding: Forwarding?) {
         ids = forwarding?.targets ?? [:]
-        names = Dictionary(ids.map { ($0.value, $0.key) }) { min($0, $1) }
+        names = Dictionary(ids.map { ($0.value, $0.key.text) }) { min($0, $1) }
     }
 
     /// What a target is to a request that may have been carried out before.
@@ -103,6 +103,20 @@ private enum DeletionTarget: Hashable {
     case deleted(String, TopicID)
     /// Another topic had this name when the request was first sent.
     case replaced(String)
+
+    static func == (left: Self, right: Self) -> Bool { left.identity == right.identity }
+    func hash(into hasher: inout Hasher) { hasher.combine(identity) }
+
+    private struct Identity: Hashable {
+        let name: ExactString?
+        let id: TopicID
+        let isNamedTwice: Bool
+    }
+
+    private var identity: Identity {
+        let isNamedTwice = if case .namedTwice = self { true } else { false }
+        return Identity(name: name?.exact, id: id, isNamedTwice: isNamedTwice)
+    }
 
     var name: String? {
         switch self {

@@ -20,13 +20,13 @@ extension ControllerMachine {
     package func updateFeatures(
         _ request: UpdateFeaturesRequest, _ context: DecisionContext
     ) -> Decision<UpdateFeaturesResponse> {
-        var levels: [String: Int16] = [:]
+        var levels: [ExactString: Int16] = [:]
         var records: [MetadataRecord] = []
         var writesVoters = false
         do throws(Refusal) {
             for update in request.featureUpdates {
                 let (name, level) = (update.feature, update.maxVersionLevel)
-                guard levels.updateValue(level, forKey: name) == nil else {
+                guard levels.updateValue(level, forKey: name.exact) == nil else {
                     throw Refusal(.invalidRequest, "The request names \(name) twice.")
                 }
                 if name == Self.quorumFeature {
@@ -169,7 +169,7 @@ extension ControllerMachine {
     }
 
     /// Eligible leader replicas stand in records that lower levels of `metadata.version` do not have.
-    private func checkEligibleLeaders(after levels: [String: Int16]) throws(Refusal) {
+    private func checkEligibleLeaders(after levels: [ExactString: Int16]) throws(Refusal) {
         let name = MetadataImage.eligibleLeadersFeature
         let version = MetadataVersion.featureName
         let needed = MetadataVersion.withEligibleLeaders

@@ -62,7 +62,7 @@ extension QuotaEntity {
     fileprivate func records(
         for operations: [AlterClientQuotasRequest.OpData], current: [QuotaKind: Double]
     ) throws(Refusal) -> [MetadataRecord] {
-        var (seen, records) = (Set<String>(), [MetadataRecord]())
+        var (seen, records) = (Set<ExactString>(), [MetadataRecord]())
         for operation in operations {
             guard seen.insert(operation.key).inserted else {
                 throw Refusal(.invalidRequest, "The key '\(operation.key)' is named twice.")

@@ -126,11 +126,11 @@ extension ControllerMachine {
     ) -> Decision<ListPartitionReassignmentsResponse> {
         let named = request.topics.map { topics in
             Dictionary(
-                topics.map { ($0.name, Set($0.partitionIndexes)) },
+                topics.map { ($0.name.exact, Set($0.partitionIndexes)) },
                 uniquingKeysWith: { $0.union($1) })
         }
         let topics =
-            named.map { $0.keys.sorted().compactMap { image.topic(named: $0) } }
+            named.map { $0.keys.sortedTexts.compactMap { image.topic(named: $0) } }
             ?? Array(image.topicsByName)
         var response = ListPartitionReassignmentsResponse()
         response.errorMessage = nil

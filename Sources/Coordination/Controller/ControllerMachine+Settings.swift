@@ -8,7 +8,7 @@ extension ControllerMachine {
         _ request: IncrementalAlterConfigsRequest
     ) -> Decision<IncrementalAlterConfigsResponse> {
         let keys = request.resources.map {
-            ResourceKey(type: $0.resourceType, name: $0.resourceName)
+            ResourceKey(type: $0.resourceType, name: $0.resourceName.exact)
         }
         let (outcomes, records) = alter(keys) { resource, position throws(Refusal) in
             try settingChanges(request.resources[position].configs, of: resource)
@@ -17,7 +17,7 @@ extension ControllerMachine {
         response.responses = outcomes.map { key, refusal in
             var result = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
             result.resourceType = key.type
-            result.resourceName = key.name
+            result.resourceName = key.name.text
             result.errorCode = refusal?.code.rawValue ?? 0
             result.errorMessage = refusal?.message
             return result
@@ -28,7 +28,7 @@ extension ControllerMachine {
     /// Replaces all settings of each resource by those given, the old way.
     package func alterConfigs(_ request: AlterConfigsRequest) -> Decision<AlterConfigsResponse> {
         let keys = request.resources.map {
-            ResourceKey(type: $0.resourceType, name: $0.resourceName)
+            ResourceKey(type: $0.resourceType, name: $0.resourceName.exact)
         }
         let (outcomes, records) = alter(keys) { resource, position throws(Refusal) in
             try replacements(request.resources[position].configs, of: resource)
@@ -37,7 +37,7 @@ extension ControllerMachine {
         response.responses = outcomes.map { key, refusal in
             var result = AlterConfigsResponse.AlterConfigsResourceResponse()
             result.resourceType = key.type
-            result.resourceName = key.name
+            result.resourceName = key.name.text
             result.errorCode = refusal?.code.rawValue ?? 0
             result.errorMessage = refusal?.message
             return result
@@ -48,7 +48,7 @@ extension ControllerMachine {
     /// A resource as a client names it, which may be of no type that exists.
     private struct ResourceKey: Hashable {
         let type: Int8
-        let name: String
+        let name: ExactString
     }
 
     private struct Change {
@@ -94,15 +94,16 @@ extension ControllerMachine {
         }
         switch type {
         case .topic:
-            if let problem = TopicName.problem(with: key.name) {
-                throw Refusal(key.name.isEmpty ? .invalidRequest : .invalidTopicException, problem)
+            if let problem = TopicName.problem(with: key.name.text) {
+                throw Refusal(
+                    key.name.text.isEmpty ? .invalidRequest : .invalidTopicException, problem)
             }
             guard image.topicIDs[key.name] != nil else {
                 throw Refusal(.unknownTopicOrPartition, "There is no topic '\(key.name)'.")
             }
-        case .broker where key.name.isEmpty: break
+        case .broker where key.name.text.isEmpty: break
         case .broker:
-            guard let id = Int32(key.name), id >= 0 else {
+            guard let id = Int32(key.name.text), id >= 0 else {
                 throw Refusal(
                     .invalidRequest,
                     "'\(key.name)' is not a broker: a node id is expected, or nothing for the "
@@ -116,14 +117,14 @@ extension ControllerMachine {
                 .invalidRequest,
                 "Log levels are changed on the broker itself and not stored in the cluster.")
         case .clientMetrics, .group:
-            guard 1...MetadataLogCodec.stringLimit ~= key.name.utf8.count else {
+            guard 1...MetadataLogCodec.stringLimit ~= key.name.text.utf8.count else {
                 throw Refusal(
                     .invalidRequest,
                     "A resource of this type has a name of 1 to \(MetadataLogCodec.stringLimit) "
-                        + "bytes, not \(key.name.utf8.count).")
+                        + "bytes, not \(key.name.text.utf8.count).")
             }
         }
-        return ConfigResource(type, key.name)
+        return ConfigResource(type, key.name.text)
     }
 
     private func settingChanges(
@@ -178,7 +179,7 @@ extension ControllerMachine {
             }
             changes.append(Change(name: config.name, value: value))
         }
-        let kept = Set(configs.lazy.map(\.name))
+        let kept = configs.map(\.name).exactSet
         for setting in image.configuration(of: resource).settings
         where !kept.contains(setting.name) {
             changes.append(Change(name: setting.name, value: nil))
@@ -187,7 +188,7 @@ extension ControllerMachine {
     }
 
     private func refuseRepeated(_ names: [String]) throws(Refusal) {
-        let repeated = repeated(in: names).sorted()
+        let repeated = repeated(in: names.map(\.exact)).sorted()
         guard let first = repeated.first else { return }
         throw Refusal(.invalidRequest, "'\(first)' occurs more than once for one resource.")
     }
@@ -205,7 +206,7 @@ extension ControllerMachine {
             // A broker takes a record as the word to load what the value names anew (a key store,
             // say), so for brokers one is written even where the value stays.
             let isReload = resource.type == .broker && change.value != nil
-            if change.value != before[change.name] || isReload {
+            if change.value?.exact != before[change.name]?.exact || isReload {
                 records.append(settingRecord(change.name, change.value, of: resource))
             }
         }
@@ -271,15 +272,19 @@ private enum SettingOperation: Int8 {
     case append = 2
     case subtract = 3
 
+    private static func split(_ list: String) -> [String] {
+        list.utf8.split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
+    }
+
     /// The list after elements were added that it lacks, or removed.
     func apply(_ operand: String, to list: String) -> String {
-        let (elements, before) = (operand.split(separator: ","), list.split(separator: ","))
+        let (elements, before) = (Self.split(operand), Self.split(list))
         // Sets, as either list may have thousands of elements.
         if self == .subtract {
-            let removed = Set(elements)
+            let removed = elements.exactSet
             return before.filter { !removed.contains($0) }.joined(separator: ",")
         }
-        var known = Set(before)
+        var known = before.exactSet
         return (before + elements.filter { known.insert($0).inserted }).joined(separator: ",")
     }
 }

@@ -102,9 +102,9 @@ extension ControllerMachine {
     private func leastLoaded(
         of brokers: [BrokerImage], _ load: [BrokerID: Int], for replicas: [BrokerID]
     ) -> BrokerID? {
-        let racks = Set(replicas.compactMap { image.broker($0)?.rack })
+        let racks = Set(replicas.compactMap { image.broker($0)?.rack?.exact })
         func rank(_ broker: BrokerImage) -> (Int, Int, BrokerID) {
-            let isNear = broker.rack.map(racks.contains) ?? false
+            let isNear = broker.rack.map { racks.contains($0) } ?? false
             return (isNear ? 1 : 0, load[broker.id] ?? 0, broker.id)
         }
         return brokers.filter { !replicas.contains($0.id) }.min { rank($0) < rank($1) }?.id

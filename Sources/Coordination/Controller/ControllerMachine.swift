@@ -65,7 +65,7 @@ package struct ControllerSettings: Sendable {
     package let topicDeletionEnabled: Bool
     /// The cluster is one process, which no other node can reach.
     package var isAlone = false
-    /// How many replicas each internal topic is to have, once there are as many brokers.
+    /// How many replicas each internal topic is to have, once there are as many brokers. The names are ASCII.
     package let internalReplicationFactors: [String: Int16]
     /// The level that a new cluster starts at.
     package let initialMetadataVersion: MetadataVersion

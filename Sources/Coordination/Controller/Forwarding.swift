@@ -14,7 +14,7 @@ package struct Forwarding: Equatable, Sendable {
     package let id: UInt64
     /// What the request was about to change when the broker first sent it: topic ids by topic name,
     /// or an incarnation id by broker id. Empty in the first attempt.
-    package var targets: [String: UUID128] = [:]
+    package var targets: [ExactString: UUID128] = [:]
 
     package init(id: UInt64) { self.id = id }
 
@@ -54,7 +54,7 @@ extension Forwarding {
         writer.write(id)
         writer.write(elementCount: targets.count, compact: true)
         for (name, target) in targets.sorted(by: { $0.key < $1.key }) {
-            writer.write(string: name, compact: true)
+            writer.write(string: name.text, compact: true)
             writer.write(target)
         }
         return TaggedField(tag: Self.tag, content: writer.finish())

@@ -71,7 +71,8 @@ extension ControllerMachine {
         let named = request.namedLeaders ?? [:]
         let asked = request.topicPartitions.map { topics in
             Dictionary(
-                topics.map { ($0.topic, Set($0.partitions)) }, uniquingKeysWith: { $0.union($1) })
+                topics.map { ($0.topic.exact, Set($0.partitions)) },
+                uniquingKeysWith: { $0.union($1) })
         }
         return image.topics.values.flatMap { topic in
             topic.partitions.compactMap { partition -> LogComparison? in

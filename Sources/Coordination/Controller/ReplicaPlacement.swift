@@ -68,7 +68,7 @@ struct ReplicaPlacement {
         }
         while !waiting.isEmpty, chosen.count < count {
             // One pass over the ring takes at most one broker of each rack.
-            var racks: Set<String> = []
+            var racks: Set<ExactString> = []
             var passedOver: [BrokerImage] = []
             for broker in waiting {
                 if chosen.count < count,
@@ -87,10 +87,12 @@ struct ReplicaPlacement {
     /// The brokers with racks taking turns; which rack begins, and which broker in each, is
     /// `start`.
     private static func ring(of brokers: [BrokerImage], start: UInt64) -> [BrokerImage] {
-        let sorted = brokers.sorted { ($0.rack ?? "", $0.id) < ($1.rack ?? "", $1.id) }
+        let sorted = brokers.sorted {
+            ($0.rack?.exact ?? "", $0.id) < ($1.rack?.exact ?? "", $1.id)
+        }
         var racks: [[BrokerImage]] = []
         for broker in sorted {
-            if let last = racks.last?.last, last.rack == broker.rack {
+            if let last = racks.last?.last, last.rack?.exact == broker.rack?.exact {
                 racks[racks.count - 1].append(broker)
             } else {
                 racks.append([broker])

@@ -1,12 +1,12 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 /// What a shard may want to be woken for. At most one timer of a key runs.
 package enum GroupTimer: Hashable, Sendable {
     /// A member (or one that was promised a member id) has not been heard of for too long.
-    case session(group: String, member: String)
+    case session(group: ExactString, member: ExactString)
     /// A rebalance has lasted long enough.
-    case rebalance(group: String)
+    case rebalance(group: ExactString)
     /// Offsets that have outlived their retention go.
     case offsetExpiry
     /// The search for the topics of a pattern goes on.

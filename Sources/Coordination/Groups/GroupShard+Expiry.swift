@@ -45,7 +45,7 @@ extension GroupShard {
     mutating func expireOffsets(_ step: inout GroupStep) {
         var tombstones = UpkeepRecords()
         var looked = 0
-        var ids = groups.keys.from(expiry.group ?? "").makeIterator()
+        var ids = groups.keys.from(expiry.group?.exact ?? "").makeIterator()
         while looked < Self.expiryLimit {
             looked += 1
             if let topic = expiry.topics.popLast() {
@@ -54,9 +54,9 @@ extension GroupShard {
             }
             if let group = expiry.group { endIfOver(group, &tombstones) }
             var next = ids.next()
-            if next == expiry.group { next = ids.next() }
+            if next == expiry.group?.exact { next = ids.next() }
             guard let next else { return endExpiry(tombstones, &step) }
-            expiry.begin(next, topics: offsets[next]?.topicNames ?? [])
+            expiry.begin(next.text, topics: offsets[next]?.topicNames ?? [])
         }
         expiry.removed += tombstones.count
         for batch in tombstones.batches { step.append(batch, .upkeep) }

@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 package import ApusWireProtocol
 
 extension GroupShard {
@@ -8,9 +9,9 @@ extension GroupShard {
         _ request: ListGroupsRequest, _ call: ShardCall
     ) -> [GroupEffect] {
         var step = begin(at: call.now)
-        let (states, types) = (Set(request.statesFilter), Set(request.typesFilter))
+        let (states, types) = (request.statesFilter.exactSet, request.typesFilter.exactSet)
         var listed: [ListGroupsResponse.ListedGroup] = []
-        for id in groups.keys {
+        for id in groups.names {
             guard let group = groups[id] else { continue }
             if !states.isEmpty && !states.contains(group.stateName.lowercased()) { continue }
             if !types.isEmpty && !types.contains(group.typeName) { continue }
@@ -44,17 +45,17 @@ extension GroupShard {
 }
 
 extension ListGroupsRequest {
-    private static let states: Set = [
+    private static let states: Set<ExactString> = [
         "empty", "preparingrebalance", "completingrebalance", "stable", "assigning", "reconciling",
     ]
-    private static let types: Set = ["classic", "consumer"]
+    private static let types: Set<ExactString> = ["classic", "consumer"]
 
     /// With each state and type once, in small letters, as `listGroups` takes them. Of those that no group has
     /// one is left: it stands for all that match nothing.
     package var reduced: Self {
-        func reduce(_ names: [String], to known: Set<String>) -> [String] {
-            let wanted = known.intersection(names.lazy.map { $0.lowercased() })
-            return wanted.isEmpty ? Array(names.prefix(1)) : wanted.sorted()
+        func reduce(_ names: [String], to known: Set<ExactString>) -> [String] {
+            let wanted = known.intersection(names.lazy.map { $0.lowercased().exact })
+            return wanted.isEmpty ? Array(names.prefix(1)) : wanted.sortedTexts
         }
         var request = self
         request.statesFilter = reduce(statesFilter, to: Self.states)

@@ -69,7 +69,7 @@ extension GroupShard {
         for partition in own.partitions {
             let part = answer(of: partition, in: own, requireStable: requireStable)
             if part.committedOffset < 0 && part.errorCode == 0 { continue }
-            if all.last?.name != partition.topic {
+            if all.last?.name.exact != partition.topic.exact {
                 var topic = FetchedTopic()
                 topic.name = partition.topic
                 all.append(topic)

@@ -19,13 +19,13 @@ package struct GroupOverview: Sendable {
         package let committed: Offset
     }
 
-    fileprivate let table: SharedMap<String, CoordinatedGroup>
-    fileprivate let offsets: SharedMap<String, GroupOffsets>
+    fileprivate let table: SharedMap<ExactString, CoordinatedGroup>
+    fileprivate let offsets: SharedMap<ExactString, GroupOffsets>
     fileprivate let topics: TopicHistory
 
     /// In the order of their ids.
     package var groups: [Group] {
-        table.keys.compactMap { id in
+        table.names.compactMap { id in
             table[id].map { group in
                 Group(
                     id: id, type: group.typeName, state: group.stateName,

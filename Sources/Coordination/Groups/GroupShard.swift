@@ -31,9 +31,9 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     /// Change a group by `withClassic` and `withConsumer`: what the subscript gives is a copy.
     var groups: GroupTable
     /// By group, each of which is in `groups`. None is empty.
-    var offsets = SharedMap<String, GroupOffsets>()
+    var offsets = SharedMap<ExactString, GroupOffsets>()
     /// The groups with offsets in transactions that have not ended.
-    private var transactions: [ProducerID: Set<String>] = [:]
+    private var transactions: [ProducerID: Set<ExactString>] = [:]
     /// The cluster's topics, as consumer groups assign them, and the settings of single groups. The
     /// driver keeps it up to date.
     package var cluster: MetadataImage {
@@ -124,7 +124,7 @@ extension GroupShard {
 
     /// What the transaction committed counts from here on, or is forgotten (KIP-447).
     package mutating func replayEnd(of producer: ProducerID, isCommit: Bool) {
-        for group in (transactions.removeValue(forKey: producer) ?? []).sorted() {
+        for group in (transactions.removeValue(forKey: producer) ?? []).sortedTexts {
             change(group) { $0.replayEnd(of: producer, isCommit: isCommit) }
         }
     }
@@ -173,7 +173,7 @@ extension GroupShard {
     /// leaves of the log. Offsets of open transactions are not among them.
     package var durableRecords: [GroupRecord] {
         var records: [GroupRecord] = []
-        for id in groups.keys {
+        for id in groups.names {
             records += groups[id]?.records ?? []
             guard let own = offsets[id] else { continue }
             records += own.partitions.compactMap { partition in
@@ -192,7 +192,7 @@ extension GroupShard {
         isActive = true
         topics.loadedEnd = logEnd
         var step = begin(at: now)
-        for group in groups.keys {
+        for group in groups.names {
             groups.update(group) { $0.activate(&step) }
             downgradeIfClassic(group, &step)
         }
@@ -246,10 +246,10 @@ extension GroupShard {
         var step = begin(at: now)
         switch timer {
         case .session(let group, let member):
-            withClassic(group) { $0.sessionTimerFired(member, &step) }
-            consumerTimerFired(of: member, in: group, &step)
+            withClassic(group.text) { $0.sessionTimerFired(member.text, &step) }
+            consumerTimerFired(of: member.text, in: group.text, &step)
         case .rebalance(let group):
-            withClassic(group) { $0.rebalanceTimerFired(&step) }
+            withClassic(group.text) { $0.rebalanceTimerFired(&step) }
         case .offsetExpiry: expireOffsets(&step)
         case .patternSearch: searches.timerFired(in: cluster, &step)
         }

@@ -5,7 +5,7 @@ internal import ApusPrimitives
 /// What the members of classic groups say of themselves is counted as it changes, for all groups of a
 /// broker share the memory: whoever joins may say megabytes, and is kept for half an hour after it has gone.
 struct GroupTable: ~Copyable {
-    private(set) var all = SharedMap<String, CoordinatedGroup>()
+    private(set) var all = SharedMap<ExactString, CoordinatedGroup>()
     private let memory: MemoryAllowance
     /// What is counted there of these groups.
     private var taken = 0
@@ -14,7 +14,8 @@ struct GroupTable: ~Copyable {
 
     deinit { memory.take(-taken) }
 
-    var keys: SortedKeys<String> { all.keys }
+    var keys: SortedKeys<ExactString> { all.keys }
+    var names: some Sequence<String> { all.names }
     var isMemoryUsedUp: Bool { memory.isUsedUp }
 
     subscript(id: String) -> CoordinatedGroup? {

@@ -43,15 +43,15 @@ package struct MetadataImage: Equatable, Sendable {
     }
 
     package internal(set) var topics = SharedMap<TopicID, TopicImage>()
-    package internal(set) var topicIDs = SharedMap<String, TopicID>()
+    package internal(set) var topicIDs = SharedMap<ExactString, TopicID>()
     /// For each topic name with `.` or `_`: the names that are the same once `.` is read as `_`.
-    var confusableNames = SharedMap<String, [String]>()
+    var confusableNames = SharedMap<ExactString, [String]>()
 
     package internal(set) var brokers = SharedMap<BrokerID, BrokerImage>()
     package internal(set) var controllers = SharedMap<BrokerID, ControllerImage>()
     var configurations = SharedMap<ConfigResource, ResourceConfiguration>()
 
-    /// The finalized features (KIP-584), `metadata.version` among them.
+    /// The finalized features (KIP-584), `metadata.version` among them. Their names are ASCII.
     package internal(set) var features = SharedMap<String, Int16>()
     /// The first producer id that no block handed out so far holds.
     package internal(set) var nextProducerID = ProducerID(0)
@@ -81,7 +81,7 @@ package struct MetadataImage: Equatable, Sendable {
 
     /// All topics, ascending by name.
     package var topicsByName: some Sequence<TopicImage> {
-        topicIDs.keys.lazy.compactMap { self.topic(named: $0) }
+        topicIDs.names.lazy.compactMap { self.topic(named: $0) }
     }
 
     /// A topic of another name that `name` could be taken for, as `.` and `_` are the same in the

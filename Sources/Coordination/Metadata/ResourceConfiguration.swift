@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// What a dynamic configuration belongs to; the raw value is Kafka's on the wire and on disk.
 package enum ConfigResourceType: Int8, Sendable, CaseIterable {
     case topic = 2
@@ -20,8 +22,17 @@ package struct ConfigResource: Hashable, Comparable, Sendable, CustomStringConve
     /// The defaults of every broker in the cluster.
     package static let clusterDefault = ConfigResource(.broker, "")
 
+    package static func == (left: Self, right: Self) -> Bool {
+        left.type == right.type && left.name.exact == right.name.exact
+    }
+
     package static func < (left: Self, right: Self) -> Bool {
-        (left.type.rawValue, left.name) < (right.type.rawValue, right.name)
+        (left.type.rawValue, left.name.exact) < (right.type.rawValue, right.name.exact)
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(type)
+        hasher.combine(name.exact)
     }
 
     package var description: String {
@@ -37,6 +48,10 @@ package struct ResourceConfiguration: Equatable, Sendable {
     package struct Setting: Equatable, Sendable {
         package let name: String
         package let value: String
+
+        package static func == (left: Self, right: Self) -> Bool {
+            left.name.exact == right.name.exact && left.value.exact == right.value.exact
+        }
     }
 
     package private(set) var settings: [Setting] = []
@@ -49,10 +64,10 @@ package struct ResourceConfiguration: Equatable, Sendable {
 
     /// The value set explicitly; setting nil removes it.
     package subscript(name: String) -> String? {
-        get { settings.first { $0.name == name }?.value }
+        get { settings.first { $0.name.exact == name.exact }?.value }
         set {
-            let position = settings.firstIndex { $0.name >= name } ?? settings.count
-            let isThere = position < settings.count && settings[position].name == name
+            let position = settings.firstIndex { $0.name.exact >= name.exact } ?? settings.count
+            let isThere = position < settings.count && settings[position].name.exact == name.exact
             switch (newValue, isThere) {
             case (let value?, true): settings[position] = Setting(name: name, value: value)
             case (let value?, false):

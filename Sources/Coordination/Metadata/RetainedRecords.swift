@@ -1,4 +1,5 @@
 import ApusPrimitives
+internal import ApusPrimitives
 package import ApusWireProtocol
 
 /// Which of the records that a snapshot has as they came a record is: the next one of the same name takes its
@@ -11,7 +12,7 @@ struct RetainedKey: Hashable, Comparable, Sendable {
     }
 
     let kind: Kind
-    let name: String
+    let name: ExactString
 
     static func < (left: Self, right: Self) -> Bool {
         (left.kind.rawValue, left.name) < (right.kind.rawValue, right.name)
@@ -35,17 +36,17 @@ extension MetadataImage {
         case .zkMigrationState: (key, isRemoval) = (.init(kind: .migrationState, name: ""), false)
         case .clientQuota(let quota): (key, isRemoval) = (.init(of: quota), quota.remove)
         case .accessControlEntry(let entry):
-            (key, isRemoval) = (.init(kind: .accessControlEntry, name: "\(entry.id)"), false)
+            (key, isRemoval) = (.init(kind: .accessControlEntry, name: "\(entry.id)".exact), false)
         case .removeAccessControlEntry(let entry):
-            (key, isRemoval) = (.init(kind: .accessControlEntry, name: "\(entry.id)"), true)
+            (key, isRemoval) = (.init(kind: .accessControlEntry, name: "\(entry.id)".exact), true)
         case .userScramCredential(let user):
             (key, isRemoval) = (.init(scramOf: user.name, user.mechanism), false)
         case .removeUserScramCredential(let user):
             (key, isRemoval) = (.init(scramOf: user.name, user.mechanism), true)
         case .delegationToken(let token):
-            (key, isRemoval) = (.init(kind: .delegationToken, name: token.tokenId), false)
+            (key, isRemoval) = (.init(kind: .delegationToken, name: token.tokenId.exact), false)
         case .removeDelegationToken(let token):
-            (key, isRemoval) = (.init(kind: .delegationToken, name: token.tokenId), true)
+            (key, isRemoval) = (.init(kind: .delegationToken, name: token.tokenId.exact), true)
         default: preconditionFailure("a record that the image knows by itself")
         }
         if case .accessControlEntry(let entry) = record, let rule = AccessRule(entry) {
@@ -64,8 +65,7 @@ extension MetadataImage {
     ) -> UserScramCredentialRecord? {
         guard
             case .userScramCredential(let record)? =
-                retained[RetainedKey(scramOf: user, mechanism)]?.record,
-            record.name.isSpelt(as: user)
+                retained[RetainedKey(scramOf: user, mechanism)]?.record
         else { return nil }
         return record
     }
@@ -98,7 +98,7 @@ extension MetadataImage {
 
 extension RetainedKey {
     fileprivate init(scramOf user: String, _ mechanism: Int8) {
-        self.init(kind: .userScramCredential, name: "\(mechanism) \(user)")
+        self.init(kind: .userScramCredential, name: "\(mechanism) \(user)".exact)
     }
 
     /// A quota whose entity or key this release does not know.
@@ -106,6 +106,7 @@ extension RetainedKey {
         // A missing name stands for all others. Names hold no zero byte.
         let parts = quota.entity.map { "\($0.entityType)\0\($0.entityName.map { "=\($0)" } ?? "")" }
         self.init(
-            kind: .clientQuota, name: (parts.sorted() + [quota.key]).joined(separator: "\0\0"))
+            kind: .clientQuota,
+            name: (parts.sortedByBytes() + [quota.key]).joined(separator: "\0\0").exact)
     }
 }

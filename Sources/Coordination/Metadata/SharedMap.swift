@@ -1,3 +1,5 @@
+public import ApusPrimitives
+
 /// A dictionary whose copies share what they have in common, and that lists its keys in order.
 ///
 /// A copy costs a few words. Changing a copy of a map of n entries duplicates one shard (about
@@ -62,6 +64,22 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
         let shard = shard(of: key)
         guard let index = shards[shard].index(forKey: key) else { return nil }
         return try body(&shards[shard].values[index])
+    }
+}
+
+extension SharedMap where Key == ExactString {
+    /// The keys as strings, ascending by their bytes.
+    package var names: some Sequence<String> { keys.lazy.map(\.text) }
+
+    @usableFromInline package subscript(name: String) -> Value? {
+        @inlinable get { self[name.exact] }
+        set { self[name.exact] = newValue }
+    }
+
+    package mutating func update<Result, Failure: Error>(
+        _ name: String, _ body: (inout Value) throws(Failure) -> Result
+    ) throws(Failure) -> Result? {
+        try update(name.exact, body)
     }
 }
 

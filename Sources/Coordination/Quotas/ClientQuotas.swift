@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 package import ApusWireProtocol
 
 /// The quota that applies to one client. A `QuotaLedger` enforces it.
@@ -38,16 +39,16 @@ package struct ClientQuotas: Equatable, Sendable {
             quota(
                 kind, of: QuotaEntity(user: userPart, clientID: clientPart),
                 sharedBy: QuotaEntity(
-                    user: userPart == .absent ? .absent : .named(user),
-                    clientID: clientPart == .absent ? .absent : .named(clientID)))
+                    user: userPart == .absent ? .absent : .named(user.exact),
+                    clientID: clientPart == .absent ? .absent : .named(clientID.exact)))
         }
         func best(_ user: QuotaEntity.Name) -> Quota? {
-            find(user, .named(clientID)) ?? find(user, .default) ?? find(user, .absent)
+            find(user, .named(clientID.exact)) ?? find(user, .default) ?? find(user, .absent)
         }
-        return best(.named(user)) ?? best(.default) ?? best(.absent)
+        return best(.named(user.exact)) ?? best(.default) ?? best(.absent)
     }
 
-    /// The default `connection_creation_rate`, and that of single addresses as connections show them.
+    /// The default `connection_creation_rate`, and that of single addresses as connections show them, in ASCII.
     package var connectionRates: (Int?, [String: Int]) {
         func rate(_ entity: QuotaEntity) -> Int? {
             byEntity[entity]?[.connectionCreationRate].flatMap { Int(exactly: $0.rounded(.down)) }

@@ -22,11 +22,11 @@ struct QuotaEntity: Hashable, Comparable, Sendable {
         case absent
         /// Everybody without a quota of their own.
         case `default`
-        case named(String)
+        case named(ExactString)
 
         /// As messages and records have it.
         var text: String? {
-            if case .named(let name) = self { name } else { nil }
+            if case .named(let name) = self { name.text } else { nil }
         }
     }
 
@@ -100,9 +100,9 @@ extension QuotaEntity {
             throw Refusal(.invalidRequest, "The entity type \(part.rawValue) is named twice.")
         }
         switch part {
-        case .user: user = name.map(Name.named) ?? .default
-        case .clientID: clientID = name.map(Name.named) ?? .default
-        case .ip: ip = name.map { .named(NumericAddress.canonical($0) ?? $0) } ?? .default
+        case .user: user = name.map { .named($0.exact) } ?? .default
+        case .clientID: clientID = name.map { .named($0.exact) } ?? .default
+        case .ip: ip = name.map { .named((NumericAddress.canonical($0) ?? $0).exact) } ?? .default
         }
         if ip != .absent, user != .absent || clientID != .absent {
             throw Refusal(.invalidRequest, "An ip cannot be combined with a user or client-id.")

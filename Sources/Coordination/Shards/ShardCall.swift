@@ -21,7 +21,7 @@ package struct ShardTime: Sendable {
 }
 
 /// Who sent a request, as coordinators show it to operators.
-package struct ShardClient: Hashable, Sendable {
+package struct ShardClient: Equatable, Sendable {
     package let id: String
     /// Kafka's form: `/` and the address.
     package let host: String
@@ -29,6 +29,10 @@ package struct ShardClient: Hashable, Sendable {
     package init(id: String, host: String) {
         self.id = id
         self.host = host
+    }
+
+    package static func == (left: Self, right: Self) -> Bool {
+        left.id.exact == right.id.exact && left.host == right.host
     }
 }
 

@@ -12,9 +12,9 @@ package enum TransactionTimer: Hashable, Sendable {
     /// Ids that nobody has used for long are forgotten.
     case expiry
     /// The log did not take the record that ends the id's transaction: once more.
-    case completion(String)
+    case completion(ExactString)
     /// Requests for the id's next transaction have waited long enough.
-    case patience(String)
+    case patience(ExactString)
 }
 
 /// Markers that end a transaction in its partitions.

@@ -15,7 +15,7 @@ package struct TransactionRecovery {
     package init() {}
 
     package mutating func add(_ shard: borrowing TransactionShard) {
-        for id in shard.entries.keys {
+        for id in shard.entries.names {
             if let producer = shard.entries[id]?.producer { known[producer.id] = (id, producer) }
         }
     }

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 extension TransactionShard {
@@ -29,7 +29,7 @@ extension TransactionShard {
     ) -> [TransactionEffect] {
         let (states, producers) = (filter.states, filter.producers)
         var listed: [ListTransactionsResponse.TransactionState] = []
-        for id in entries.keys {
+        for id in entries.names {
             guard let producer = entries[id]?.producer else { continue }
             let name = producer.status.name
             if !states.isEmpty, !states.contains(name) { continue }
@@ -53,12 +53,12 @@ extension TransactionShard {
 
 /// What ListTransactions asks of all shards. Its pattern is too much work for one of their steps.
 package struct TransactionFilter: Sendable {
-    let states: Set<String>
+    let states: Set<ExactString>
     let producers: Set<Int64>
     let duration: Int64
 
     package init(_ request: ListTransactionsRequest) {
-        states = Set(request.stateFilters)
+        states = request.stateFilters.exactSet
         producers = Set(request.producerIdFilters)
         duration = request.durationFilter
     }
@@ -77,11 +77,11 @@ extension TransactionalProducer {
 /// A shard's transactions at one moment, for an onlooker. Taking one costs nothing; as long as it is
 /// held, the shard copies parts of its tables before it changes them.
 package struct TransactionOverview: Sendable {
-    fileprivate let entries: SharedMap<String, TransactionShard.Entry>
+    fileprivate let entries: SharedMap<ExactString, TransactionShard.Entry>
 
     /// How many transactional ids there are in each of Kafka's states.
-    package var counts: [String: Int] {
-        var counts: [String: Int] = [:]
+    package var counts: [ExactString: Int] {
+        var counts: [ExactString: Int] = [:]
         for entry in entries.values { counts[entry.producer.status.name, default: 0] += 1 }
         return counts
     }

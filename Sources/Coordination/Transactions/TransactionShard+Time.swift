@@ -22,7 +22,7 @@ extension TransactionShard {
                 < now.wall.rawValue
         }
         if lateIDs.isEmpty {
-            let late = ongoing.filter(isLate).sorted()
+            let late = ongoing.filter { isLate($0.text) }.sortedTexts
             if let first = late.first, let timeout = entries[first]?.producer.timeout {
                 let others = late.count > 1 ? ", and so are \(late.count - 1) others" : ""
                 effects.append(
@@ -64,7 +64,7 @@ extension TransactionShard {
             }
             looked += 1
             if let entry = entries[id], entry.isUnused(since: now.wall, settings.idExpiration) {
-                effects.append(append(nil, of: id, lastEpoch: .none, .upkeep))
+                effects.append(append(nil, of: id.text, lastEpoch: .none, .upkeep))
             }
         }
         expiryPosition = nil

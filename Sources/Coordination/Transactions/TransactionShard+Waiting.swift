@@ -33,7 +33,7 @@ extension TransactionShard {
         waiting[id, default: []].append(request)
         if count > 0 { return [] }
         let end = request.call.now.monotonic.adding(milliseconds: Self.patience)
-        return [.setTimer(.patience(id), at: end)]
+        return [.setTimer(.patience(id.exact), at: end)]
     }
 
     /// Serves who waits, unless the transaction is still being ended: up to the first request that
@@ -54,7 +54,9 @@ extension TransactionShard {
             effects += served
             if case .append? = served.last { return }
         }
-        if waiting.removeValue(forKey: id) != nil { effects.append(.cancelTimer(.patience(id))) }
+        if waiting.removeValue(forKey: id) != nil {
+            effects.append(.cancelTimer(.patience(id.exact)))
+        }
     }
 
     /// They have waited long enough.

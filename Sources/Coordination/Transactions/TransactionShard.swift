@@ -47,15 +47,17 @@ package struct TransactionShard: CoordinatorShard, ~Copyable {
 
     package let settings: TransactionSettings
     package var cluster: MetadataImage
-    private(set) var entries = SharedMap<String, Entry>()
+    private(set) var entries = SharedMap<ExactString, Entry>()
     /// The ids whose transaction is ongoing.
-    private(set) var ongoing: Set<String> = []
+    private(set) var ongoing: Set<ExactString> = []
     /// By id, in the order in which they came.
-    var waiting: [String: [Waiting]] = [:]
+    var waiting: [ExactString: [Waiting]] = [:]
     /// The id that a round of expiry has come to; nil between rounds.
-    var expiryPosition: String?
+    var expiryPosition: ExactString?
     /// What a round of time-outs has yet to abort; empty between rounds.
     var lateIDs: ArraySlice<String> = []
+    /// While loading: the last id that had each producer id, for ids that are not ASCII.
+    private var spellings: [ProducerID: ExactString] = [:]
     private var lastOrder: UInt64 = 0
     private var isActive = false
     let memory: MemoryAllowance
@@ -112,11 +114,22 @@ extension TransactionShard {
         if let value {
             // A state of a later release leaves what was there.
             if let producer = TransactionalProducer(value) {
+                dropOtherSpelling(of: key.transactionalId, with: producer.id)
                 replay(producer, of: key.transactionalId, lastEpoch: .none)
             }
         } else {
             replay(nil, of: key.transactionalId, lastEpoch: .none)
         }
+    }
+
+    /// Earlier releases took equivalent Unicode forms for one id, and logged its states under either. Two
+    /// ids must not share a producer id, or one's markers would end the other's transactions.
+    private mutating func dropOtherSpelling(of id: String, with producer: ProducerID) {
+        guard id.utf8.contains(where: { $0 >= 0x80 }),
+            let other = spellings.updateValue(id.exact, forKey: producer), other != id.exact,
+            entries[other]?.producer.id == producer
+        else { return }
+        replay(nil, of: other.text, lastEpoch: .none)
     }
 
     /// Nobody writes to this log within a transaction.
@@ -145,8 +158,9 @@ extension TransactionShard {
     /// there nobody knows.
     package mutating func activate(at now: ShardTime) -> [TransactionEffect] {
         isActive = true
+        spellings = [:]
         var effects: [TransactionEffect] = []
-        for id in entries.keys { sendMarkers(of: id, now, &effects) }
+        for id in entries.names { sendMarkers(of: id, now, &effects) }
         scheduleTimeouts(now, &effects)
         scheduleExpiry(now, &effects)
         return effects
@@ -175,7 +189,7 @@ extension TransactionShard {
             return effects
         case .completion:
             let time = now.monotonic.adding(milliseconds: Self.completionPause)
-            return [.setTimer(.completion(append.id), at: time)]
+            return [.setTimer(.completion(append.id.exact), at: time)]
         case .upkeep: return [.note(.warn, "cannot append to the transaction log: \(code)")]
         }
     }
@@ -187,8 +201,8 @@ extension TransactionShard {
         switch timer {
         case .timeouts: abortLateTransactions(now, &effects)
         case .expiry: expireIDs(now, &effects)
-        case .completion(let id): completeIfMarked(id, now, &effects)
-        case .patience(let id): refuseWaiting(of: id, &effects)
+        case .completion(let id): completeIfMarked(id.text, now, &effects)
+        case .patience(let id): refuseWaiting(of: id.text, &effects)
         }
         return effects
     }

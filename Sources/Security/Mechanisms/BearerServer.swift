@@ -43,7 +43,7 @@ package struct BearerServer: Sendable {
             state = .challenged(error)
             return .challenge(Bytes(#"{"status":"invalid_token"}"#), error)
         }
-        if let other = message.authorizationID, other != token.user {
+        if let other = message.authorizationID, other.exact != token.user.exact {
             throw LoginRefused("\(quoted(token.user)) may not act as \(quoted(other))")
         }
         return .success(token, extensions: message.extensions)

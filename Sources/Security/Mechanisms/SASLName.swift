@@ -6,12 +6,14 @@ enum SASLName {
 
     static func unescaped(_ name: Substring) -> String? {
         var result = ""
-        var rest = name
-        while let character = rest.popFirst() {
-            if character != "=" {
-                result.append(character)
-            } else if rest.hasPrefix("2C") || rest.hasPrefix("3D") {
-                result.append(rest.hasPrefix("2C") ? "," : "=")
+        var rest = name.unicodeScalars
+        while let scalar = rest.popFirst() {
+            if scalar != "=" {
+                result.unicodeScalars.append(scalar)
+            } else if rest.starts(with: "2C".unicodeScalars)
+                || rest.starts(with: "3D".unicodeScalars)
+            {
+                result.append(rest.first == "2" ? "," : "=")
                 rest.removeFirst(2)
             } else {
                 return nil

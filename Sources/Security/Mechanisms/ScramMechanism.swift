@@ -77,9 +77,14 @@ struct ScramFields {
     /// Returns nil where a pair has another form.
     init?(_ text: some StringProtocol) {
         var fields: [(Character, Substring)] = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let name = part.first, part.dropFirst().first == "=" else { return nil }
-            fields.append((name, Substring(part.dropFirst(2))))
+        // By bytes, because a name that begins with a combining mark would join the equals sign.
+        for part in text.utf8.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+        {
+            guard let name = part.first, part.dropFirst().first == UInt8(ascii: "=") else {
+                return nil
+            }
+            let value = Substring(decoding: part.dropFirst(2), as: UTF8.self)
+            fields.append((Character(Unicode.Scalar(name)), value))
         }
         self.fields = fields
     }

@@ -67,7 +67,9 @@ public struct ScramServer: Sendable {
 
     private mutating func begin(_ message: String) throws(LoginRefused) -> Step {
         // gs2-header: no channel binding, and perhaps another name to act for; then the message proper.
-        let parts = message.split(separator: ",", maxSplits: 2, omittingEmptySubsequences: false)
+        let parts = message.utf8
+            .split(separator: UInt8(ascii: ","), maxSplits: 2, omittingEmptySubsequences: false)
+            .map { Substring($0) }
         guard parts.count == 3, parts[0] == "n" || parts[0] == "y",
             let fields = ScramFields(parts[2]),
             fields.names.prefix(2) == ["n", "r"], let name = fields["n"], let theirs = fields["r"],
@@ -76,7 +78,7 @@ public struct ScramServer: Sendable {
         guard let user = SASLName.unescaped(name), !user.isEmpty else {
             throw LoginRefused("the name in the first message of \(mechanism.name) is malformed")
         }
-        guard parts[1].isEmpty || parts[1] == "a=\(name)" else {
+        guard parts[1].isEmpty || parts[1].utf8.elementsEqual("a=\(name)".utf8) else {
             throw LoginRefused("'\(user)' tried to act as another user, which is not supported")
         }
         let known = lookup(user)

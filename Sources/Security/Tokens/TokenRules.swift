@@ -23,7 +23,7 @@ package struct TokenRules: Sendable {
     ) throws(TokenRefused) -> AcceptedToken {
         let claims = try Self.verifiedClaims(token.exposed, keys)
         let end = try checkLifetime(claims, now: now)
-        if let issuer, claims["iss"]?.text != issuer {
+        if let issuer, claims["iss"]?.text?.exact != issuer.exact {
             throw TokenRefused(
                 "the token's issuer is \(quoted(claims["iss"]?.text ?? "")), and"
                     + " sasl.oauthbearer.expected.issuer is \(quoted(issuer))")
@@ -93,7 +93,7 @@ package struct TokenRules: Sendable {
     private func checkAudience(_ claim: JSONValue?) throws(TokenRefused) {
         if claim == nil, audiences.isEmpty { return }
         let named = claim.map { ($0.elements ?? [$0]).compactMap(\.text) } ?? []
-        if named.contains(where: { audiences.contains($0) }) { return }
+        if named.contains(where: { audiences.contains(exactly: $0) }) { return }
         throw TokenRefused(
             "the token's audience is \(quoted(named.joined(separator: ","))), and"
                 + " sasl.oauthbearer.expected.audience is \(quoted(audiences.joined(separator: ",")))"

@@ -67,7 +67,7 @@ extension OffsetFetchRequest: GuardedRequest {
         let ofOne = refuseTopics(access)
         let refused = access.takeRefused(from: &groups, .describe) { .group($0.groupId) }
         let ofGroups = Dictionary(
-            groups.indices.map { (groups[$0].groupId, refuseTopics(of: $0, access)) }
+            groups.indices.map { (groups[$0].groupId.exact, refuseTopics(of: $0, access)) }
         ) { first, _ in first }
         let answers = refused.map { asked in
             var answer = OffsetFetchResponse.OffsetFetchResponseGroup()
@@ -196,13 +196,12 @@ extension ConsumerGroupDescribeRequest: GuardedRequest {
         return .partly { response in
             for index in response.groups.indices {
                 let group = response.groups[index]
-                let topics = Set(
-                    group.members.flatMap { member in
-                        member.subscribedTopicNames
-                            + (member.assignment.topicPartitions
-                            + member.targetAssignment.topicPartitions).map(\.topicName)
-                    })
-                if !topics.allSatisfy({ access.allows(.describe, .topic($0)) }) {
+                let topics = group.members.flatMap { member in
+                    member.subscribedTopicNames
+                        + (member.assignment.topicPartitions
+                        + member.targetAssignment.topicPartitions).map(\.topicName)
+                }.exactSet
+                if !topics.allSatisfy({ access.allows(.describe, .topic($0.text)) }) {
                     var hidden = ConsumerGroupDescribeResponse.DescribedGroup()
                     hidden.groupId = group.groupId
                     hidden.errorCode = ErrorCode.topicAuthorizationFailed.rawValue

@@ -57,7 +57,7 @@ extension DescribeTopicPartitionsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DescribeTopicPartitionsResponse> {
         if topics.isEmpty {
             // Pages are made of what may be seen: what begins the next one is told, too.
-            topics = access.image.topicIDs.keys.filter { access.allows(.describe, .topic($0)) }.map
+            topics = access.image.topicIDs.names.filter { access.allows(.describe, .topic($0)) }.map
             { name in
                 var topic = TopicRequest()
                 topic.name = name

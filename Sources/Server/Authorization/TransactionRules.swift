@@ -44,8 +44,8 @@ extension AddPartitionsToTxnRequest: GuardedRequest {
                 ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
         }
         let mayHaveID = access.allows(.write, .transactionalID(v3AndBelowTransactionalId))
-        let refused = Set(
-            v3AndBelowTopics.map(\.name).filter { !access.allows(.write, .topic($0)) })
+        let refused = v3AndBelowTopics.map(\.name).filter { !access.allows(.write, .topic($0)) }
+            .exactSet
         if mayHaveID, refused.isEmpty { return .allowed }
         var response = AddPartitionsToTxnResponse()
         response.resultsByTopicV3AndBelow = v3AndBelowTopics.map { topic in

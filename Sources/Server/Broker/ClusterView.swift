@@ -62,7 +62,7 @@ final class ClusterView: Sendable {
 /// The replicas of this broker, by topic.
 struct LocalReplicas: Sendable {
     /// By the partition's index; nil where this broker has no replica, or none that it can serve.
-    var partitions = SharedMap<String, [Partition?]>()
+    var partitions = SharedMap<ExactString, [Partition?]>()
     /// Why replicas of this broker cannot be served.
     var problems: [TopicPartition: ReplicaProblem] = [:]
 }

@@ -103,11 +103,11 @@ struct FetchReading: Sendable {
         of partition: Partition, _ target: FetchTarget, in cluster: ClusterView
     ) -> BrokerID? {
         guard !rack.isEmpty, follower == nil, version >= 11, partition.isLeading,
-            cluster.settings.replicas.selectsByRack, cluster.settings.rack != rack
+            cluster.settings.replicas.selectsByRack, cluster.settings.rack?.exact != rack.exact
         else { return nil }
         return partition.followers(having: target.fetchOffset).first { id in
             guard let broker = cluster.image.broker(id) else { return false }
-            return broker.isActive && broker.rack == rack
+            return broker.isActive && broker.rack?.exact == rack.exact
         }
     }
 

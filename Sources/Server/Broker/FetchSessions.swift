@@ -21,12 +21,12 @@ struct FetchTarget: Sendable {
 
     /// Which partition it is, whatever is asked of it.
     struct Identity: Hashable {
-        let topic: String
+        let topic: ExactString
         let topicID: TopicID
         let partition: Int32
     }
 
-    var identity: Identity { Identity(topic: topic, topicID: topicID, partition: partition) }
+    var identity: Identity { Identity(topic: topic.exact, topicID: topicID, partition: partition) }
 
     /// Each partition once: where it was named first, with what was asked of it last.
     static func distinct(_ named: [FetchTarget]) -> [FetchTarget] {

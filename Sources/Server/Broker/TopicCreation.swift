@@ -9,7 +9,7 @@ struct TopicCreation: Sendable {
     let view: CurrentView
     let coordinatorTopics: [CoordinatorTopic]
 
-    typealias Done = @Sendable ([String: Refusal]) -> Void
+    typealias Done = @Sendable ([ExactString: Refusal]) -> Void
 
     /// Asks the controller for `names`, with the broker's defaults; coordinators' topics have their own.
     /// `done` gets the failures, once what was created is visible. It is no failure if somebody else
@@ -42,7 +42,7 @@ struct TopicCreation: Sendable {
         if request.topics.isEmpty { return done([:]) }
         let origin = RequestOrigin(version: CreateTopicsRequest.versions.upperBound, client: client)
         controller.call(request, from: origin) { result in
-            var failures: [String: Refusal] = [:]
+            var failures: [ExactString: Refusal] = [:]
             switch result {
             case .failure(let refusal):
                 for topic in request.topics { failures[topic.name] = refusal }

@@ -55,7 +55,7 @@ final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         var origin: RequestOrigin
         let deadline: MonotonicTime
         let answer: @Sendable (Result<Request.Response, Refusal>) -> Void
-        var targets: [String: UUID128] = [:]
+        var targets: [ExactString: UUID128] = [:]
 
         /// The attempt after one that may have been carried out.
         var repeated: Attempt {

@@ -18,7 +18,7 @@ protocol ControllerRequest: GuardedRequest where Response: Sendable {
     /// The broker that shows by this request, if it is answered so, that it lives.
     func livingBroker(_ response: Response) -> BrokerID?
     /// What a client's request would change in this metadata; see `Forwarding.targets`.
-    func targets(in image: MetadataImage) -> [String: UUID128]
+    func targets(in image: MetadataImage) -> [ExactString: UUID128]
     /// The request as a node with this metadata sends it. Called for each attempt.
     func sent(knowing image: MetadataImage) -> Self
     /// Whether the controller wants the request again, from newer metadata.
@@ -33,7 +33,7 @@ extension ControllerRequest {
     static var servedVersions: ClosedRange<Int16> { versions }
     static var firstThrottledVersion: Int16? { nil }
     func livingBroker(_: Response) -> BrokerID? { nil }
-    func targets(in _: MetadataImage) -> [String: UUID128] { [:] }
+    func targets(in _: MetadataImage) -> [ExactString: UUID128] { [:] }
     func sent(knowing _: MetadataImage) -> Self { self }
     static func isOutdated(_: Response) -> Bool { false }
     var limitMilliseconds: Int64 { 60_000 }

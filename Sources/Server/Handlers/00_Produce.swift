@@ -133,7 +133,7 @@ struct ProduceHandler: RequestHandler {
 
     private func namesPartitionTwice(_ request: ProduceRequest) -> Bool {
         struct Name: Hashable {
-            let topic: String
+            let topic: ExactString
             let topicID: UUID128
             let partition: Int32
         }
@@ -143,7 +143,8 @@ struct ProduceHandler: RequestHandler {
         var names: Set<Name> = []
         for topic in request.topicData {
             for data in topic.partitionData {
-                let name = Name(topic: topic.name, topicID: topic.topicId, partition: data.index)
+                let name = Name(
+                    topic: topic.name.exact, topicID: topic.topicId, partition: data.index)
                 if !names.insert(name).inserted { return true }
             }
         }

@@ -163,7 +163,7 @@ extension FetchOutcome {
             targets[index].sentHighWatermark = Offset(data.highWatermark)
             targets[index].sentLogStart = Offset(data.logStartOffset)
             guard isNews || !plan.isIncremental else { continue }
-            if response.responses.last?.topic != target.topic
+            if response.responses.last?.topic.exact != target.topic.exact
                 || response.responses.last?.topicId != target.topicID
             {
                 var topic = FetchResponse.FetchableTopicResponse()

@@ -63,7 +63,7 @@ struct MetadataHandler: RequestHandler {
 
     /// - Parameter failures: why topics that were to be created were not.
     private func describe(
-        _ request: MetadataRequest, _ call: Call<MetadataResponse>, failures: [String: Refusal]
+        _ request: MetadataRequest, _ call: Call<MetadataResponse>, failures: [ExactString: Refusal]
     ) -> MetadataResponse {
         let image = view.now.image
         var response = MetadataResponse()
@@ -81,7 +81,8 @@ struct MetadataHandler: RequestHandler {
         let withOperations = request.includeTopicAuthorizedOperations
         if let asked = request.topics, !(call.version == 0 && asked.isEmpty) {
             var named = NamedOnce<TopicKey>()
-            for topic in asked where named.insert(TopicKey(name: topic.name, id: topic.topicId)) {
+            for topic in asked
+            where named.insert(TopicKey(name: topic.name?.exact, id: topic.topicId)) {
                 response.topics.append(
                     describe(topic, image, failures: failures, withOperations: withOperations))
             }
@@ -98,13 +99,13 @@ struct MetadataHandler: RequestHandler {
 
     /// What a request names a topic by.
     private struct TopicKey: Hashable {
-        let name: String?
+        let name: ExactString?
         let id: TopicID
     }
 
     private func describe(
         _ asked: MetadataRequest.MetadataRequestTopic, _ image: MetadataImage,
-        failures: [String: Refusal], withOperations: Bool
+        failures: [ExactString: Refusal], withOperations: Bool
     ) -> MetadataResponse.MetadataResponseTopic {
         let found =
             asked.topicId == .zero

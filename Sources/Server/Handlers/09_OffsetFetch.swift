@@ -97,7 +97,7 @@ extension OffsetFetchRequest {
     /// The groups in the newer form, whatever the version.
     fileprivate func askedGroups(version: Int16) -> [OffsetFetchRequestGroup] {
         if version >= 8 {
-            var seen: Set<String> = []
+            var seen: Set<ExactString> = []
             return groups.filter { seen.insert($0.groupId).inserted }.map { group in
                 var asked = group
                 asked.topics = group.topics?.distinct
@@ -120,7 +120,7 @@ extension OffsetFetchRequest {
 
 /// A topic as a request names it: by name, or by id.
 private struct AskedTopic: Hashable {
-    let name: String
+    let name: ExactString
     let id: TopicID
 }
 
@@ -130,7 +130,7 @@ extension [OffsetFetchRequest.OffsetFetchRequestTopics] {
     fileprivate var distinct: Self {
         var named: [AskedTopic: Set<Int32>] = [:]
         return compactMap { topic in
-            let key = AskedTopic(name: topic.name, id: topic.topicId)
+            let key = AskedTopic(name: topic.name.exact, id: topic.topicId)
             var seen = named.removeValue(forKey: key) ?? []
             var rest = topic
             rest.partitionIndexes.removeAll { !seen.insert($0).inserted }

@@ -24,8 +24,8 @@ extension DeleteTopicsRequest: ControllerRequest {
         machine.deleteTopics(self, version: origin.version, forwarding: origin.forwarding)
     }
 
-    func targets(in image: MetadataImage) -> [String: UUID128] {
-        var targets: [String: UUID128] = [:]
+    func targets(in image: MetadataImage) -> [ExactString: UUID128] {
+        var targets: [ExactString: UUID128] = [:]
         for name in topicNames + topics.compactMap(\.name) {
             targets[name] = image.topic(named: name)?.id
         }

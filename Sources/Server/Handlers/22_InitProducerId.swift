@@ -13,7 +13,7 @@ struct InitProducerIdHandler: RequestHandler {
     let transactions: TransactionCoordinator
 
     func handle(_ request: InitProducerIdRequest, _ call: Call<InitProducerIdResponse>) {
-        guard request.transactionalId != "",
+        guard request.transactionalId?.isEmpty != true,
             (request.producerId == -1) == (request.producerEpoch == -1)
         else {
             let refusal = Refusal(

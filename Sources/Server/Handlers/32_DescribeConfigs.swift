@@ -24,7 +24,7 @@ struct DescribeConfigsHandler: RequestHandler {
     /// What a request names a resource by.
     private struct ResourceKey: Hashable {
         let type: Int8
-        let name: String
+        let name: ExactString
     }
 
     func handle(_ request: DescribeConfigsRequest, _ call: Call<DescribeConfigsResponse>) {
@@ -35,13 +35,13 @@ struct DescribeConfigsHandler: RequestHandler {
         let entryLimit = min(entryLimit, call.rules.maximumMemory / 128)
         let settings = image.settings(of: broker)
         for resource in request.resources
-        where named.insert(.init(type: resource.resourceType, name: resource.resourceName)) {
+        where named.insert(.init(type: resource.resourceType, name: resource.resourceName.exact)) {
             var result = DescribeConfigsResponse.DescribeConfigsResult()
             result.resourceType = resource.resourceType
             result.resourceName = resource.resourceName
             do throws(Refusal) {
                 // None named, as null, stands for all.
-                let wanted = Set(resource.configurationKeys ?? [])
+                let wanted = (resource.configurationKeys ?? []).exactSet
                 result.configs = try entries(of: resource, in: image, settings)
                     .filter { wanted.isEmpty || wanted.contains($0.name) }
                     .map { $0.described(for: request) }

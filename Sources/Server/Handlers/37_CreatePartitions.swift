@@ -23,8 +23,8 @@ extension CreatePartitionsRequest: ControllerRequest {
         machine.createPartitions(self, context, forwarding: origin.forwarding)
     }
 
-    func targets(in image: MetadataImage) -> [String: UUID128] {
-        var targets: [String: UUID128] = [:]
+    func targets(in image: MetadataImage) -> [ExactString: UUID128] {
+        var targets: [ExactString: UUID128] = [:]
         for asked in topics where !validateOnly {
             guard let topic = image.topic(named: asked.name), topic.partitions.count < asked.count
             else { continue }

@@ -18,7 +18,7 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
     ) {
         typealias Result =
             DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult
-        var byUser: [String: Result] = [:]
+        var byUser: [ExactString: Result] = [:]
         for credential in view.now.image.scramCredentials {
             var info = DescribeUserScramCredentialsResponse.CredentialInfo()
             (info.mechanism, info.iterations) = (credential.mechanism, credential.iterations)
@@ -26,7 +26,7 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
         }
         // None named, as null, stands for all.
         let asked = request.users?.map(\.name) ?? []
-        let names = asked.isEmpty ? byUser.keys.sorted() : asked.distinct
+        let names = asked.isEmpty ? byUser.keys.sortedTexts : asked.distinct
         var response = DescribeUserScramCredentialsResponse()
         response.results = names.map { name in
             var result = byUser[name] ?? Result()

@@ -21,8 +21,8 @@ extension UnregisterBrokerRequest: ControllerRequest {
         machine.unregisterBroker(self, forwarding: origin.forwarding)
     }
 
-    func targets(in image: MetadataImage) -> [String: UUID128] {
-        image.broker(BrokerID(brokerId)).map { ["\($0.id)": $0.incarnationID] } ?? [:]
+    func targets(in image: MetadataImage) -> [ExactString: UUID128] {
+        image.broker(BrokerID(brokerId)).map { ["\($0.id)".exact: $0.incarnationID] } ?? [:]
     }
 
     func refused(_ refusal: Refusal) -> UnregisterBrokerResponse {

@@ -27,9 +27,9 @@ struct ListTransactionsHandler: RequestHandler {
             return call.answer(response)
         }
         // Kafka has two more for a moment, in memory.
-        let known = Set(TransactionalProducer.statusNames + ["Dead", "PrepareEpochFence"])
+        let known = (TransactionalProducer.statusNames + ["Dead", "PrepareEpochFence"]).exactSet
         response.unknownStateFilters = request.stateFilters.distinct.filter { !known.contains($0) }
-        if !request.stateFilters.isEmpty, known.isDisjoint(with: request.stateFilters) {
+        if !request.stateFilters.isEmpty, known.isDisjoint(with: request.stateFilters.exactSet) {
             return call.answer(response)
         }
         let (filter, start) = (TransactionFilter(request), response)

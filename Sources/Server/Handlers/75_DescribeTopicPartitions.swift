@@ -20,9 +20,9 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
         let first = request.cursor?.topicName ?? ""
         let names =
             request.topics.isEmpty
-            ? image.topicsByName.map(\.name) : Set(request.topics.map(\.name)).sorted()
+            ? image.topicsByName.map(\.name) : request.topics.map(\.name).exactSet.sortedTexts
         var room = min(max(Int(request.responsePartitionLimit), 1), partitionLimit)
-        for name in names where name >= first {
+        for name in names where name.exact >= first.exact {
             if room == 0 {
                 response.nextCursor = Self.cursor(name, 0)
                 break
@@ -31,7 +31,8 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
                 response.topics.append(Self.missing(name))
                 continue
             }
-            let start = name == first ? max(Int(request.cursor?.partitionIndex ?? 0), 0) : 0
+            let start =
+                name.exact == first.exact ? max(Int(request.cursor?.partitionIndex ?? 0), 0) : 0
             let page = topic.partitions.dropFirst(start).prefix(room)
             response.topics.append(topic.page(page, in: image))
             room -= page.count

@@ -21,8 +21,8 @@ extension NamedOnce where Name == TopicPartition {
 extension [String] {
     /// Each once, in the order of their first occurrence.
     var distinct: [String] {
-        var named = NamedOnce<String>()
-        return filter { named.insert($0) }
+        var named = NamedOnce<ExactString>()
+        return filter { named.insert($0.exact) }
     }
 }
 

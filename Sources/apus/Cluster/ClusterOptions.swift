@@ -113,7 +113,7 @@ extension Options {
     /// The operands, of which one at least is needed; each once, where it stood first.
     func operands(_ what: String) throws(UsageError) -> [String] {
         if operands.isEmpty { throw UsageError(reason: "which \(what)?") }
-        var seen: Set<String> = []
+        var seen: Set<ExactString> = []
         return operands.filter { seen.insert($0).inserted }
     }
 

@@ -38,7 +38,7 @@ struct Listing<Row> {
     /// By the text of the first column, then of the second, and so on.
     func sorted(_ rows: some Sequence<Row>) -> [Row] {
         let keyed = rows.map { row in
-            (row: row, key: columns.map { $0.cell(row).shown(isHuman: false) })
+            (row: row, key: columns.map { $0.cell(row).shown(isHuman: false).exact })
         }
         return keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.row)
     }

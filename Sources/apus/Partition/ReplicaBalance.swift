@@ -44,9 +44,9 @@ struct ReplicaBalance {
         for position in replicas.indices {
             let from = replicas[position]
             let others = Set(replicas).subtracting([from])
-            let usedRacks = Set(others.compactMap { racks[$0] })
+            let usedRacks = Set(others.compactMap { racks[$0]?.exact })
             func isNear(_ broker: BrokerID) -> Bool {
-                racks[broker].map(usedRacks.contains) ?? false
+                racks[broker].map { usedRacks.contains($0) } ?? false
             }
             let possible = candidates.subtracting(replicas).filter { !isNear($0) || isNear(from) }
             let rank = { [replicaCounts] (broker: BrokerID) in (replicaCounts[broker] ?? 0, broker)

@@ -44,9 +44,9 @@ struct ReplicaSpread {
     }
 
     private func next(beside taken: [BrokerID]) -> BrokerID? {
-        let used = Set(taken.compactMap { racks[$0] })
+        let used = Set(taken.compactMap { racks[$0]?.exact })
         func rank(_ broker: BrokerID) -> (Int, Int, BrokerID) {
-            let isNear = racks[broker].map(used.contains) ?? false
+            let isNear = racks[broker].map { used.contains($0) } ?? false
             return (isNear ? 1 : 0, load[broker] ?? 0, broker)
         }
         return candidates.subtracting(taken).min { rank($0) < rank($1) }

@@ -50,18 +50,18 @@ struct ConfigGet: ClusterCommand {
     static let options = SettingOwner.options + [Option("--all")]
 
     private let owner: SettingOwner
-    private let names: Set<String>
+    private let names: Set<ExactString>
     private let showsAll: Bool
 
     init(_ options: Options) throws(UsageError) {
         owner = try SettingOwner(options)
-        names = Set(options.operands)
+        names = options.operands.exactSet
         showsAll = options.has("--all") || !names.isEmpty
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let known = try await session.admin.settings(of: owner)
-        if let unknown = names.subtracting(known.map(\.name)).min() {
+        if let unknown = names.subtracting(known.map(\.name.exact)).min()?.text {
             let meant = unknown.suggestion(among: known.map(\.name))
             throw ClientError.invalid(
                 "\(owner) has no setting called \(unknown)"

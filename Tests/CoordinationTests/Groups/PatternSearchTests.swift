@@ -34,9 +34,9 @@ struct PatternSearchTests {
 
     @Test("a slice ends inside a name, and the next one goes on there")
     func insideName() {
-        var names = SortedKeys<String>()
+        var names = SortedKeys<ExactString>()
         let name = String(repeating: "x", count: 50)
-        for end in ["a", "b"] { names.insert(name + end) }
+        for end in ["a", "b"] { names.insert((name + end).exact) }
         var budget = 0
         var search = PatternSearch(for: "(.?){600}b", in: names, budget: &budget)
         var outcome: PatternSearch.Outcome?

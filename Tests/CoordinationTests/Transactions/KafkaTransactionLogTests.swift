@@ -29,7 +29,7 @@ struct KafkaTransactionLogTests {
 
     @Test("has three ids whose transactions ended, and one that was left open")
     func replayed() throws {
-        var counts: [String: Int] = [:]
+        var counts: [ExactString: Int] = [:]
         for partition in 0...1 {
             let world = TransactionScenario()
             try world.load(try records(partition))

@@ -72,7 +72,7 @@ package actor GroupConsumer {
     /// The heartbeat that is under way, if one is.
     private var beating: Task<Void, Never>?
     /// What partitions were shared out, by the member that did, and when it looked last.
-    private var counts: [String: Int32] = [:]
+    private var counts: [ExactString: Int32] = [:]
     private var lastLook: MonotonicTime
 
     package init(
@@ -231,7 +231,7 @@ extension GroupConsumer {
             now >= lastLook.adding(milliseconds: configuration.metadataMilliseconds)
         else { return }
         lastLook = now
-        let found = try? await partitionCounts(of: counts.keys.sorted())
+        let found = try? await partitionCounts(of: counts.keys.sortedTexts)
         if let found, found != counts { membership.call() }
     }
 }
@@ -285,12 +285,12 @@ extension GroupConsumer {
         request.protocolType = "consumer"
         request.protocolName = RangeAssignor.name
         if let leading {
-            counts = try await partitionCounts(of: Set(leading.flatMap(\.topics)).sorted())
+            counts = try await partitionCounts(of: leading.flatMap(\.topics).exactSet.sortedTexts)
             lastLook = cluster.clock.monotonic()
             let shares = RangeAssignor.assign(leading, counts: counts)
             request.assignments = shares.sorted { $0.key < $1.key }.map { member, partitions in
                 var entry = SyncGroupRequest.SyncGroupRequestAssignment()
-                entry.memberId = member
+                entry.memberId = member.text
                 entry.assignment = GroupMembership.assignment(of: partitions)
                 return entry
             }
@@ -302,9 +302,9 @@ extension GroupConsumer {
     }
 
     /// None of a topic that does not exist.
-    private func partitionCounts(of topics: [String]) async throws -> [String: Int32] {
+    private func partitionCounts(of topics: [String]) async throws -> [ExactString: Int32] {
         let described = try await cluster.describe(topics: topics)
-        var counts = Dictionary(topics.map { ($0, Int32(0)) }, uniquingKeysWith: { $1 })
+        var counts = Dictionary(topics.map { ($0.exact, Int32(0)) }, uniquingKeysWith: { $1 })
         for topic in described.topics { counts[topic.name] = Int32(topic.partitions.count) }
         return counts
     }

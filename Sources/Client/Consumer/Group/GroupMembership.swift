@@ -40,7 +40,7 @@ struct GroupMembership: Sendable {
         switch ErrorCode(rawValue: response.errorCode) {
         case .noError:
             memberID = response.memberId
-            isLeader = response.leader == response.memberId
+            isLeader = response.leader.exact == response.memberId.exact
             state = .syncing(
                 generation: response.generationId,
                 leading: isLeader ? try Self.subscriptions(response.members, group) : nil)

@@ -25,14 +25,14 @@ package enum RangeAssignor {
     /// - Parameter counts: partitions by topic; a topic that does not exist has none.
     /// - Returns: an entry for every member, also one that gets nothing; partitions in order.
     package static func assign(
-        _ subscriptions: [Subscription], counts: [String: Int32]
-    ) -> [String: [TopicPartition]] {
+        _ subscriptions: [Subscription], counts: [ExactString: Int32]
+    ) -> [ExactString: [TopicPartition]] {
         var assigned = Dictionary(
-            subscriptions.map { ($0.member, [TopicPartition]()) },
+            subscriptions.map { ($0.member.exact, [TopicPartition]()) },
             uniquingKeysWith: { first, _ in first })
         let inOrder = subscriptions.sorted(by: isBefore)
-        for topic in Set(subscriptions.flatMap(\.topics)).sorted() {
-            let readers = inOrder.filter { $0.topics.contains(topic) }
+        for topic in subscriptions.flatMap(\.topics).exactSet.sortedTexts {
+            let readers = inOrder.filter { $0.topics.contains(exactly: topic) }
             let count = counts[topic] ?? 0
             let (least, more) = count.quotientAndRemainder(dividingBy: Int32(readers.count))
             var next: Int32 = 0
@@ -50,10 +50,10 @@ package enum RangeAssignor {
     /// Static members come first, by instance, so that one that comes back gets what it had.
     private static func isBefore(_ left: Subscription, _ right: Subscription) -> Bool {
         switch (left.instance, right.instance) {
-        case (let one?, let other?): one < other
+        case (let one?, let other?): one.exact < other.exact
         case (_?, nil): true
         case (nil, _?): false
-        case (nil, nil): left.member < right.member
+        case (nil, nil): left.member.exact < right.member.exact
         }
     }
 }

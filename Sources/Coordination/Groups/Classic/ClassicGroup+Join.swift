@@ -51,7 +51,7 @@ extension ClassicGroup {
         }
         let deadline = step.now.monotonic.adding(milliseconds: Int64(member.sessionTimeout))
         pending[member.id] = deadline
-        step.setTimer(.session(group: id, member: member.id), at: deadline)
+        step.setTimer(.session(group: id.exact, member: member.id.exact), at: deadline)
         step.answer(call.ticket, .join(.refusal(.memberIdRequired, member: member.id)))
     }
 
@@ -60,7 +60,7 @@ extension ClassicGroup {
         of member: String, _ step: inout GroupStep
     ) -> Bool {
         guard pending.removeValue(forKey: member) != nil else { return false }
-        step.cancelTimer(.session(group: id, member: member))
+        step.cancelTimer(.session(group: id.exact, member: member.exact))
         return true
     }
 
@@ -90,7 +90,7 @@ extension ClassicGroup {
         case .completing where isUnchanged:
             // The answer to its first request was lost.
             step.answer(call.ticket, .join(joined(request.memberId)))
-        case .stable where isUnchanged && leader != request.memberId:
+        case .stable where isUnchanged && leader?.exact != request.memberId.exact:
             var response = joined(request.memberId)
             response.members = []
             step.answer(call.ticket, .join(response))
@@ -121,7 +121,7 @@ extension ClassicGroup {
         response.protocolName = protocolName
         response.leader = leader ?? ""
         response.memberId = member
-        if leader == member {
+        if leader?.exact == member.exact {
             response.members = members.inOrder.map { other in
                 var entry = JoinGroupResponse.JoinGroupResponseMember()
                 entry.memberId = other.id
@@ -178,7 +178,7 @@ extension ClassicGroup {
             }
         }
         if case .empty = phase { return }
-        guard protocolType == request.protocolType else {
+        guard protocolType?.exact == request.protocolType.exact else {
             throw Refusal(
                 .inconsistentGroupProtocol,
                 "The group's protocol type is '\(protocolType ?? "")', "

@@ -27,11 +27,11 @@ extension ClassicGroup {
             $0.deadline = deadline
             if mustSet { $0.timer = deadline }
         }
-        if mustSet { step.setTimer(.session(group: id, member: member), at: deadline) }
+        if mustSet { step.setTimer(.session(group: id.exact, member: member.exact), at: deadline) }
     }
 
     mutating func sessionTimerFired(_ member: String, _ step: inout GroupStep) {
-        let timer = GroupTimer.session(group: id, member: member)
+        let timer = GroupTimer.session(group: id.exact, member: member.exact)
         if let deadline = pending[member] {
             guard step.now.monotonic >= deadline else {
                 return step.setTimer(timer, at: deadline)
@@ -58,8 +58,8 @@ extension ClassicGroup {
     mutating func drop(_ member: String, _ step: inout GroupStep) {
         park(.nothing, of: member, refusing: .unknownMemberId, &step)
         guard let known = members.remove(member) else { return }
-        if known.timer != nil { step.cancelTimer(.session(group: id, member: member)) }
-        if leader == member { leader = members.inOrder.first?.id }
+        if known.timer != nil { step.cancelTimer(.session(group: id.exact, member: member.exact)) }
+        if leader?.exact == member.exact { leader = members.inOrder.first?.id }
     }
 
     /// Keeps a member's request; an earlier one of it that still waits was given up by the client.

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 extension ClassicGroup {
-    private var timer: GroupTimer { .rebalance(group: id) }
+    private var timer: GroupTimer { .rebalance(group: id.exact) }
 
     /// Something changed: begins a rebalance, or ends the one that runs if it has everyone now.
     mutating func rebalance(_ reason: String, _ step: inout GroupStep) {

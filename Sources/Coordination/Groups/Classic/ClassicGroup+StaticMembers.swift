@@ -19,11 +19,11 @@ extension ClassicGroup {
             var next = self
             var unused = GroupStep(like: step)
             next.take(member, for: old, &unused)
-            if next.members.chosenProtocol() == protocolName {
+            if next.members.chosenProtocol()?.exact == protocolName?.exact {
                 let replacement = StaticReplacement(
                     old: old, member: member, ticket: call.ticket,
                     answer: resumed(old, as: member.id, in: next, version: call.version))
-                let assignments = next.members.inOrder.map { ($0.id, $0.assignment) }
+                let assignments = next.members.inOrder.map { ($0.id.exact, $0.assignment) }
                 return step.append(
                     [next.record(assignments: Dictionary(uniqueKeysWithValues: assignments))],
                     .replacement(group: id, replacement))
@@ -48,10 +48,12 @@ extension ClassicGroup {
         var member = member
         member.isNew = false
         park(.nothing, of: old, refusing: .fencedInstanceId, &step)
-        if members[old]?.timer != nil { step.cancelTimer(.session(group: id, member: old)) }
+        if members[old]?.timer != nil {
+            step.cancelTimer(.session(group: id.exact, member: old.exact))
+        }
         members.replace(old, with: member)
         keepAlive(member.id, &step)
-        if leader == old { leader = member.id }
+        if leader?.exact == old.exact { leader = member.id }
     }
 
     /// Before version 9 a returning leader must not take itself for one, or it would assign anew:
@@ -60,7 +62,7 @@ extension ClassicGroup {
         _ old: String, as member: String, in next: ClassicGroup, version: Int16
     ) -> JoinGroupResponse {
         var response = next.joined(member)
-        guard leader == old else { return response }
+        guard leader?.exact == old.exact else { return response }
         if version >= 9 {
             response.skipAssignment = true
         } else {

@@ -15,8 +15,8 @@ extension ClassicGroup {
         case .completing:
             noteSync(of: request.memberId, &step)
             park(.sync(call.ticket), of: request.memberId, &step)
-            if leader == request.memberId {
-                var assignments: [String: Bytes] = [:]
+            if leader?.exact == request.memberId.exact {
+                var assignments: [ExactString: Bytes] = [:]
                 for given in request.assignments {
                     assignments[given.memberId] = given.assignment.detached
                 }
@@ -32,7 +32,7 @@ extension ClassicGroup {
     /// A member asks for its assignment. Once all have, nobody is waited for any more.
     private mutating func noteSync(of member: String, _ step: inout GroupStep) {
         guard members.setMustSync(false, of: member) else { return }
-        if members.haveAllSynced { step.cancelTimer(.rebalance(group: id)) }
+        if members.haveAllSynced { step.cancelTimer(.rebalance(group: id.exact)) }
     }
 
     /// The assignment lies in the log, and replay has brought it into `logged`.
@@ -73,17 +73,17 @@ extension ClassicGroup {
     }
 
     private func checkProtocol(of request: SyncGroupRequest) throws(Refusal) {
-        if let type = request.protocolType, type != protocolType {
+        if let type = request.protocolType, type.exact != protocolType?.exact {
             throw Refusal(
                 .inconsistentGroupProtocol, "The group's protocol type is not '\(type)'.")
         }
-        if let name = request.protocolName, name != protocolName {
+        if let name = request.protocolName, name.exact != protocolName?.exact {
             throw Refusal(.inconsistentGroupProtocol, "The group's protocol is not '\(name)'.")
         }
     }
 
     /// The group as the log shall have it.
-    func record(assignments: [String: Bytes]) -> GroupRecord {
+    func record(assignments: [ExactString: Bytes]) -> GroupRecord {
         var value = GroupMetadataValue()
         value.protocolType = protocolType ?? ""
         value.generation = generation

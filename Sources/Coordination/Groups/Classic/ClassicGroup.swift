@@ -73,9 +73,9 @@ struct ClassicGroup: Sendable {
     var leader: String?
     var members = ClassicMembers()
     /// Promised member ids, and until when they are good.
-    var pending: [String: MonotonicTime] = [:]
+    var pending: [ExactString: MonotonicTime] = [:]
     /// Of the last generation; nil when nobody knows, as with members that are no consumers.
-    var subscribedTopics: Set<String>?
+    var subscribedTopics: Set<ExactString>?
 
     init(id: String) { self.id = id }
 
@@ -143,7 +143,7 @@ extension ClassicGroup {
                 throw Refusal(
                     .unknownMemberId, "The group has no member with instance id \(instance).")
             }
-            guard current == member else {
+            guard current.exact == member.exact else {
                 throw Refusal(
                     .fencedInstanceId, "Instance \(instance) now belongs to member \(current).")
             }
@@ -160,16 +160,16 @@ extension ClassicGroup {
     }
 
     /// The members' common wish, as far as it can be read.
-    func topicsOfMembers() -> Set<String>? {
+    func topicsOfMembers() -> Set<ExactString>? {
         guard protocolType == Self.consumerType else { return nil }
         if members.isEmpty { return [] }
         guard let protocolName else { return nil }
-        var topics: Set<String> = []
+        var topics: Set<ExactString> = []
         for member in members.inOrder {
             let metadata = member.metadata(for: protocolName)
             // Every version begins like version 0, and no more is asked of it.
             guard let wish = ClassicSubscription(metadata, upTo: 0) else { return nil }
-            topics.formUnion(wish.topics)
+            topics.formUnion(wish.topics.map(\.exact))
         }
         return topics
     }

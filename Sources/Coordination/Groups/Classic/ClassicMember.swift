@@ -7,6 +7,10 @@ struct ClassicProtocol: Equatable, Sendable {
     let metadata: Bytes
 
     var byteCount: Int { name.utf8.count + metadata.count }
+
+    static func == (left: Self, right: Self) -> Bool {
+        left.name.exact == right.name.exact && left.metadata == right.metadata
+    }
 }
 
 /// A member of a classic group.
@@ -86,7 +90,7 @@ struct ClassicMember: Sendable {
     var isStatic: Bool { instanceID != nil }
 
     func metadata(for name: String?) -> Bytes {
-        protocols.first { $0.name == name }?.metadata ?? .empty
+        protocols.first { $0.name.exact == name?.exact }?.metadata ?? .empty
     }
 
     /// How much it says of itself.
@@ -116,12 +120,12 @@ extension JoinGroupRequest {
 /// with a parked join, `unsynced` of those that must sync; `metadataBytes` is what all say of
 /// themselves together; `support` counts for each protocol the members that know it.
 struct ClassicMembers: Sendable {
-    private var byID: [String: ClassicMember] = [:]
-    private(set) var staticIDs: [String: String] = [:]
+    private var byID: [ExactString: ClassicMember] = [:]
+    private(set) var staticIDs: [ExactString: String] = [:]
     private(set) var joining = 0
     private var unsynced = 0
     private(set) var metadataBytes = 0
-    private var support: [String: Int] = [:]
+    private var support: [ExactString: Int] = [:]
     private var arrivals: UInt64 = 0
 
     var count: Int { byID.count }
@@ -209,7 +213,7 @@ struct ClassicMembers: Sendable {
         if member.mustSync { unsynced += change }
         metadataBytes += change * member.metadataBytes
         // A name counts once, however often the member lists it.
-        for name in Set(member.protocols.map(\.name)) {
+        for name in member.protocols.map(\.name).exactSet {
             let sum = (support[name] ?? 0) + change
             support[name] = sum == 0 ? nil : sum
         }
@@ -233,7 +237,7 @@ extension ClassicMembers {
     /// The protocol that all know and most would rather have; of two with as many votes, the one
     /// that was voted for first.
     func chosenProtocol() -> String? {
-        var votes: [String: Int] = [:]
+        var votes: [ExactString: Int] = [:]
         var candidates: [String] = []
         for member in inOrder {
             guard let vote = member.protocols.first(where: { support[$0.name] == byID.count })

@@ -34,7 +34,7 @@ extension ConsumerGroup {
     func assignor(
         of image: ConsumerGroupImage, _ settings: ConsumerGroupSettings
     ) -> ServerAssignor {
-        var votes: [String: Int] = [:]
+        var votes: [ExactString: Int] = [:]
         for member in image.members.values {
             if let name = member.profile.assignor { votes[name, default: 0] += 1 }
         }

@@ -73,9 +73,9 @@ extension ConsumerGroup {
 extension ConsumerGroup {
     /// Compares what the group knows of the topics it reads with the cluster; true if they differed.
     private func updateTopics(_ context: ConsumerContext, _ draft: inout ConsumerDraft) -> Bool {
-        var topics: [String: ConsumerGroupImage.KnownTopic] = [:]
+        var topics: [ExactString: ConsumerGroupImage.KnownTopic] = [:]
         for name in draft.image.topicNames {
-            guard let topic = context.cluster.topic(named: name) else { continue }
+            guard let topic = context.cluster.topic(named: name.text) else { continue }
             topics[name] = .init(id: topic.id, partitionCount: Int32(topic.partitions.count))
         }
         let isDifferent = topics != draft.image.topics

@@ -73,10 +73,10 @@ extension ConsumerGroup {
     private func checkProtocols(
         _ protocols: [ClassicProtocol], type: String
     ) throws(Refusal) {
-        var names = Set(protocols.map(\.name))
+        var names = protocols.map(\.name).exactSet
         for member in image.members.values {
             if let classic = member.profile.classic {
-                names.formIntersection(classic.protocols.map(\.name))
+                names.formIntersection(classic.protocols.map(\.name.exact))
             }
         }
         if type != Self.classicProtocolType || names.isEmpty {
@@ -95,7 +95,7 @@ extension ConsumerGroup {
             throw Refusal(
                 .inconsistentGroupProtocol, "The group's protocol type is not '\(type)'.")
         }
-        if let name = request.protocolName, name != classic.protocols.first?.name {
+        if let name = request.protocolName, name.exact != classic.protocols.first?.name.exact {
             throw Refusal(.inconsistentGroupProtocol, "The member's protocol is not '\(name)'.")
         }
         if image.epoch > member.state.epoch && member.state.pending.isEmpty {
@@ -140,7 +140,7 @@ extension ConsumerGroup {
         let responses = leaving.map { identity in
             do throws(Refusal) {
                 let member = try leavingMember(identity)
-                if gone.contains(member) { throw .noMember(member, group: id) }
+                if gone.contains(exactly: member) { throw .noMember(member, group: id) }
                 gone.append(member)
                 var answer = identity.answer(.noError)
                 answer.memberId = member

@@ -16,7 +16,8 @@ extension ConsumerGroup {
         let profile = member.profile.updated(by: request, from: client)
         if let pattern = profile.subscription.pattern {
             try checkPattern(
-                pattern, isNew: pattern != member.profile.subscription.pattern, context)
+                pattern, isNew: pattern.exact != member.profile.subscription.pattern?.exact, context
+            )
         }
         let change = ConsumerChange(
             member: member.id, profile: profile, owned: request.ownedPartitions)
@@ -43,7 +44,7 @@ extension ConsumerGroup {
 
     /// The member that the instance was so far, if it goes on as another one.
     func replacedMember(_ instance: String?, by member: String) -> String? {
-        instance.flatMap { image.staticIDs[$0] }.flatMap { $0 == member ? nil : $0 }
+        instance.flatMap { image.staticIDs[$0] }.flatMap { $0.exact == member.exact ? nil : $0 }
     }
 
     func checkRoom(
@@ -72,7 +73,7 @@ extension ConsumerGroup {
         if let instance = request.instanceId {
             // A member stays the instance that it is, as long as it is in the group.
             if isJoining, let other = image.members[request.memberId],
-                other.profile.instanceID != instance
+                other.profile.instanceID?.exact != instance.exact
             {
                 throw Refusal(
                     .fencedMemberEpoch,
@@ -85,7 +86,7 @@ extension ConsumerGroup {
             }
             // A fenced member joins again under its own id, and has not released its instance id.
             let isRejoining =
-                current.id == request.memberId && current.state.epoch != .leavingForNow
+                current.id.exact == request.memberId.exact && current.state.epoch != .leavingForNow
                 && !current.isClassic
             if isJoining, !isRejoining {
                 guard current.state.epoch == .leavingForNow || current.isClassic else {
@@ -116,7 +117,7 @@ extension ConsumerGroup {
     func check(
         _ current: ConsumerMember, is member: String, _ instance: String
     ) throws(Refusal) {
-        guard current.id == member else {
+        guard current.id.exact == member.exact else {
             throw Refusal(
                 .fencedInstanceId,
                 "Static member \(member) with instance id \(instance) was fenced by member "

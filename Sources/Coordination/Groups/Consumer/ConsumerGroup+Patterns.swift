@@ -46,7 +46,9 @@ extension ConsumerGroup {
 
     /// Whether this member's request has a pattern to match again.
     func hasDuePattern(for member: ConsumerProfile, _ context: ConsumerContext) -> Bool {
-        patternStates.contains { context.mayMatch($0.key, for: member) && $0.value.isDue(context) }
+        patternStates.contains {
+            context.mayMatch($0.key.text, for: member) && $0.value.isDue(context)
+        }
     }
 
     /// Writes what new and due patterns match, as far as that is known, and forgets unused ones.
@@ -56,7 +58,7 @@ extension ConsumerGroup {
         draft.forgetUnusedPatterns()
         var check = ConsumerTopicCheck(topics: context.cluster.topicsChanged)
         var budget = PatternSearch.slice
-        for pattern in draft.image.usedPatterns.sorted() {
+        for pattern in draft.image.usedPatterns.sortedTexts {
             let (known, state) = (draft.image.patterns[pattern]?.topics, patternStates[pattern])
             guard context.mayMatch(pattern, for: member) else {
                 check.patterns[pattern] = state ?? .waiting(since: check.topics)
@@ -128,7 +130,7 @@ extension ConsumerContext {
 extension ConsumerDraft {
     mutating func forgetUnusedPatterns() {
         let used = image.usedPatterns
-        for pattern in image.patterns.keys.sorted() where !used.contains(pattern) {
+        for pattern in image.patterns.keys.sortedTexts where !used.contains(pattern) {
             write(.consumerGroup(image.id, pattern: pattern, resolved: nil))
         }
     }

@@ -58,7 +58,7 @@ extension ConsumerGroup {
 
     /// Gives every member that has no deadline yet a whole session.
     mutating func activate(_ step: inout GroupStep) {
-        for member in image.members.keys where deadlines[member] == nil {
+        for member in image.members.names where deadlines[member] == nil {
             keepAlive(member, &step)
         }
     }
@@ -92,14 +92,14 @@ extension ConsumerGroup {
         let earliest = deadlines.earliest
         if deadlines.timer.map({ $0 > earliest }) ?? true {
             deadlines.timer = earliest
-            step.setTimer(.session(group: id, member: member), at: earliest)
+            step.setTimer(.session(group: id.exact, member: member.exact), at: earliest)
         }
         self.deadlines[member] = deadlines
     }
 
     private mutating func forget(_ member: String, _ step: inout GroupStep) {
         guard let known = deadlines.removeValue(forKey: member) else { return }
-        if known.timer != nil { step.cancelTimer(.session(group: id, member: member)) }
+        if known.timer != nil { step.cancelTimer(.session(group: id.exact, member: member.exact)) }
     }
 
     /// - Returns: whether the member's time is up, and it must be taken out.
@@ -118,7 +118,7 @@ extension ConsumerGroup {
             // Should its removal not be logged, it is tried again.
             let again = step.now.monotonic.adding(milliseconds: 1_000)
             deadlines[member]?.timer = again
-            step.setTimer(.session(group: id, member: member), at: again)
+            step.setTimer(.session(group: id.exact, member: member.exact), at: again)
             return true
         }
         change(of: member, &step) { _ in }

@@ -22,10 +22,10 @@ internal import ApusWireProtocol
 /// epoch is made once.
 struct ConsumerGroup: Sendable {
     private(set) var image: ConsumerGroupImage
-    var deadlines: [String: MemberDeadlines] = [:]
+    var deadlines: [ExactString: MemberDeadlines] = [:]
     /// The last change of the cluster's topics that `image.topics` was compared with.
     private(set) var seenTopics: Offset?
-    private(set) var patternStates: [String: PatternState] = [:]
+    private(set) var patternStates: [ExactString: PatternState] = [:]
     /// When the target was made; nil: before this coordinator.
     var assignedAt: MonotonicTime?
 
@@ -49,7 +49,7 @@ struct ConsumerContext {
     let cluster: MetadataImage
     let settings: ConsumerGroupSettings
     let now: ShardTime
-    let searchResults: [String: PatternSearches.Result]
+    let searchResults: [ExactString: PatternSearches.Result]
     let isMemoryUsedUp: Bool
     /// The rights of the client that sent a heartbeat; nil without an authorizer.
     var access: Access?
@@ -82,7 +82,7 @@ struct ConsumerFollowUp: Sendable {
 struct ConsumerTopicCheck: Sendable {
     /// The last change of topics that it saw.
     let topics: Offset
-    var patterns: [String: PatternState] = [:]
+    var patterns: [ExactString: PatternState] = [:]
     /// The patterns that the shard is to search for.
     var searches: [String] = []
 }

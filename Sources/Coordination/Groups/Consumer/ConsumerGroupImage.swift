@@ -26,19 +26,19 @@ struct ConsumerGroupImage: Equatable, Sendable {
     private(set) var epoch = GroupEpoch.joining
     /// The epoch of `targets`; below `epoch` while a new assignment is due.
     private(set) var assignmentEpoch = GroupEpoch.joining
-    private(set) var members = SharedMap<String, ConsumerMember>()
+    private(set) var members = SharedMap<ExactString, ConsumerMember>()
     /// How many of them speak the classic protocol.
     private(set) var classicCount = 0
     /// How many of them have each subscription; mostly there is one for all.
     private var subscriptions: [ConsumerSubscription: Int] = [:]
     /// Member ids by instance id.
-    private(set) var staticIDs: [String: String] = [:]
+    private(set) var staticIDs: [ExactString: String] = [:]
     /// By member id.
-    private(set) var targets: [String: AssignedPartitions] = [:]
+    private(set) var targets: [ExactString: AssignedPartitions] = [:]
     /// The topics that the group reads and that exist, by name.
-    private(set) var topics: [String: KnownTopic] = [:]
-    private(set) var patterns: [String: ResolvedPattern] = [:]
-    private var owners: [TopicID: [PartitionIndex: String]] = [:]
+    private(set) var topics: [ExactString: KnownTopic] = [:]
+    private(set) var patterns: [ExactString: ResolvedPattern] = [:]
+    private var owners: [TopicID: [PartitionIndex: ExactString]] = [:]
 
     init(id: String) { self.id = id }
 
@@ -52,11 +52,11 @@ struct ConsumerGroupImage: Equatable, Sendable {
 
     /// Whether nobody but the member holds the partition.
     func isFree(_ partition: PartitionIndex, of topic: TopicID, for member: String) -> Bool {
-        owners[topic]?[partition].map { $0 == member } ?? true
+        owners[topic]?[partition].map { $0 == member.exact } ?? true
     }
 
     func owner(of partition: PartitionIndex, of topic: TopicID) -> String? {
-        owners[topic]?[partition]
+        owners[topic]?[partition]?.text
     }
 }
 
@@ -92,7 +92,7 @@ extension ConsumerGroupImage {
         case .consumerGroupRegularExpression(let key, let value):
             patterns[key.regularExpression] = value.map {
                 ResolvedPattern(
-                    topics: $0.topics.sorted(), version: Offset($0.version),
+                    topics: $0.topics.sortedByBytes(), version: Offset($0.version),
                     time: Timestamp($0.timestamp))
             }
         default: break
@@ -115,7 +115,9 @@ extension ConsumerGroupImage {
         members[id] = member
         count(old, -1)
         count(member, 1)
-        if let instance = old?.profile.instanceID, instance != member.profile.instanceID {
+        if let instance = old?.profile.instanceID,
+            instance.exact != member.profile.instanceID?.exact
+        {
             forget(instance, of: id)
         }
         if let instance = member.profile.instanceID { staticIDs[instance] = id }
@@ -123,7 +125,7 @@ extension ConsumerGroupImage {
         if before == after { return }
         release(before.subtracting(after), by: id)
         for (topic, partition) in after.subtracting(before).all {
-            owners[topic, default: [:]][partition] = id
+            owners[topic, default: [:]][partition] = id.exact
         }
     }
 
@@ -146,12 +148,12 @@ extension ConsumerGroupImage {
 
     /// The instance may have gone on as another member.
     private mutating func forget(_ instance: String, of member: String) {
-        if staticIDs[instance] == member { staticIDs[instance] = nil }
+        if staticIDs[instance]?.exact == member.exact { staticIDs[instance] = nil }
     }
 
     private mutating func release(_ partitions: AssignedPartitions, by member: String) {
         for topic in partitions.topics {
-            for partition in topic.partitions where owners[topic.id]?[partition] == member {
+            for partition in topic.partitions where owners[topic.id]?[partition] == member.exact {
                 owners[topic.id]?[partition] = nil
             }
             if owners[topic.id]?.isEmpty == true { owners[topic.id] = nil }
@@ -174,27 +176,32 @@ extension ConsumerGroupImage {
         guard let pattern = profile.subscription.pattern,
             let matched = patterns[pattern]?.topics, !matched.isEmpty
         else { return named }
-        return named.isEmpty ? matched : Set(named).union(matched).sorted()
+        return named.isEmpty ? matched : (named + matched).exactSet.sortedTexts
     }
 
     /// Every pattern that a member has.
-    var usedPatterns: Set<String> {
-        Set(subscriptions.keys.compactMap(\.pattern))
+    var usedPatterns: Set<ExactString> {
+        subscriptions.keys.compactMap(\.pattern).exactSet
     }
 
     /// Whether a member reads the topic.
     func isRead(_ topic: String) -> Bool {
         subscriptions.keys.contains { subscription in
-            subscription.topics.contains(topic)
-                || subscription.pattern.flatMap { patterns[$0] }?.topics.contains(topic) ?? false
+            subscription.topics.contains(exactly: topic)
+                || subscription.pattern.flatMap { patterns[$0] }?.topics.contains(exactly: topic)
+                    ?? false
         }
     }
 
     /// Every topic name that a member reads.
-    var topicNames: Set<String> {
-        var names: Set<String> = []
-        for subscription in subscriptions.keys { names.formUnion(subscription.topics) }
-        for pattern in usedPatterns { names.formUnion(patterns[pattern]?.topics ?? []) }
+    var topicNames: Set<ExactString> {
+        var names: Set<ExactString> = []
+        for subscription in subscriptions.keys {
+            names.formUnion(subscription.topics.lazy.map(\.exact))
+        }
+        for pattern in usedPatterns {
+            names.formUnion((patterns[pattern]?.topics ?? []).lazy.map(\.exact))
+        }
         return names
     }
 

@@ -10,7 +10,7 @@ extension GroupRecord {
     /// Racks are left out: no assignor asks for them, so that a replica that moves makes no group
     /// rebalance.
     static func consumerGroup(
-        _ group: String, topics: [String: ConsumerGroupImage.KnownTopic]?
+        _ group: String, topics: [ExactString: ConsumerGroupImage.KnownTopic]?
     ) -> GroupRecord {
         .consumerGroupPartitionMetadata(.init(of: group), topics.map { .init($0) })
     }
@@ -101,12 +101,12 @@ extension ConsumerGroupTargetAssignmentMetadataValue {
 
 extension ConsumerGroupPartitionMetadataValue {
     /// Ascending by name.
-    fileprivate init(_ known: [String: ConsumerGroupImage.KnownTopic]) {
+    fileprivate init(_ known: [ExactString: ConsumerGroupImage.KnownTopic]) {
         self.init()
         topics = known.sorted { $0.key < $1.key }.map { name, topic in
             var entry = TopicMetadata()
             entry.topicId = topic.id
-            entry.topicName = name
+            entry.topicName = name.text
             entry.numPartitions = topic.partitionCount
             return entry
         }
@@ -139,9 +139,9 @@ extension ConsumerGroupImage {
         let patterns = patterns.sorted { $0.key < $1.key }
         let targets = targets.sorted { $0.key < $1.key }
         return all.map { .consumerGroup(id, member: $0.id, profile: $0.profile) }
-            + patterns.map { .consumerGroup(id, pattern: $0.key, resolved: $0.value) }
+            + patterns.map { .consumerGroup(id, pattern: $0.key.text, resolved: $0.value) }
             + [.consumerGroup(id, topics: topics), .consumerGroup(id, epoch: epoch)]
-            + targets.map { .consumerGroup(id, member: $0.key, target: $0.value) }
+            + targets.map { .consumerGroup(id, member: $0.key.text, target: $0.value) }
             + [.consumerGroup(id, assignmentEpoch: assignmentEpoch)]
             + all.map { .consumerGroup(id, member: $0.id, state: $0.state) }
     }
@@ -157,13 +157,13 @@ extension ConsumerGroupImage {
 
     /// The records that take the whole group out.
     var tombstones: [GroupRecord] {
-        let ids = Array(members.keys)
-        let targetIDs = Set(ids).union(targets.keys).sorted()
+        let ids = Array(members.names)
+        let targetIDs = ids.exactSet.union(targets.keys).sortedTexts
         return ids.map { .consumerGroup(id, member: $0, state: nil) }
             + targetIDs.map { .consumerGroup(id, member: $0, target: nil) }
             + [.consumerGroup(id, assignmentEpoch: nil)]
             + ids.map { .consumerGroup(id, member: $0, profile: nil) }
-            + patterns.keys.sorted().map { .consumerGroup(id, pattern: $0, resolved: nil) }
+            + patterns.keys.sortedTexts.map { .consumerGroup(id, pattern: $0, resolved: nil) }
             + [.consumerGroup(id, topics: nil), .consumerGroup(id, epoch: nil)]
     }
 }

@@ -23,6 +23,16 @@ struct ConsumerSubscription: Hashable, Sendable {
     fileprivate(set) var topics: [String] = []
     /// A regular expression beside `topics`; never empty.
     fileprivate(set) var pattern: String?
+
+    static func == (left: Self, right: Self) -> Bool {
+        left.pattern?.exact == right.pattern?.exact
+            && left.topics.elementsEqual(right.topics) { $0.exact == $1.exact }
+    }
+
+    func hash(into hasher: inout Hasher) {
+        hasher.combine(pattern?.exact)
+        for topic in topics { hasher.combine(topic.exact) }
+    }
 }
 
 /// What a member says of itself (record type 5).
@@ -46,12 +56,19 @@ struct ConsumerProfile: Equatable, Sendable {
         let protocols: [ClassicProtocol]
     }
 
+    static func == (left: Self, right: Self) -> Bool {
+        left.instanceID?.exact == right.instanceID?.exact && left.rack?.exact == right.rack?.exact
+            && left.client == right.client && left.rebalanceTimeout == right.rebalanceTimeout
+            && left.subscription == right.subscription && left.classic == right.classic
+            && left.assignor?.exact == right.assignor?.exact
+    }
+
     static let unknown = ConsumerProfile(
         client: ShardClient(id: "", host: ""), rebalanceTimeout: -1,
         subscription: ConsumerSubscription())
 
     mutating func subscribe(to names: [String]) {
-        subscription.topics = Set(names).sorted()
+        subscription.topics = names.exactSet.sortedTexts
     }
 
     mutating func subscribe(toPattern text: String?) {

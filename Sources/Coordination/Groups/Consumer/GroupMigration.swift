@@ -64,9 +64,9 @@ extension ConsumerGroup {
             image.classicCount == image.members.count
         else { return nil }
         var names: [TopicID: String] = [:]
-        for (name, topic) in image.topics { names[topic.id] = name }
+        for (name, topic) in image.topics { names[topic.id] = name.text }
         var members = ClassicMembers()
-        var assignments: [String: Bytes] = [:]
+        var assignments: [ExactString: Bytes] = [:]
         for member in image.members.values {
             guard let classic = member.profile.classic else { return nil }
             // Two members of one instance could only come from a log that was written elsewhere.

@@ -3,7 +3,7 @@ package import ApusPrimitives
 /// The committed offsets of one group, and those that transactions hold back. Durable: changed by
 /// replay only.
 package struct GroupOffsets: Equatable, Sendable {
-    private var topics: [String: [PartitionIndex: CommittedOffset]] = [:]
+    private var topics: [ExactString: [PartitionIndex: CommittedOffset]] = [:]
     /// Offsets of transactions that have not ended, by their producer.
     private var pending: [ProducerID: [TopicPartition: CommittedOffset]] = [:]
     /// How many open transactions hold an offset of the partition. No entry is zero.
@@ -25,14 +25,14 @@ package struct GroupOffsets: Equatable, Sendable {
         var all: [TopicPartition] = unstable.keys.filter { self[$0] == nil }
         for (topic, entries) in topics {
             for partition in entries.keys {
-                all.append(TopicPartition(topic: topic, partition: partition))
+                all.append(TopicPartition(topic: topic.text, partition: partition))
             }
         }
         return all.sorted()
     }
 
     /// The topics with a committed offset, in order.
-    var topicNames: [String] { topics.keys.sorted() }
+    var topicNames: [String] { topics.keys.sortedTexts }
 
     /// The committed offsets of one topic, in the order of the partitions.
     func committed(in topic: String) -> [(partition: PartitionIndex, offset: CommittedOffset)] {

@@ -8,12 +8,12 @@ internal import ApusPrimitives
 /// loaded.
 struct TopicHistory: Sendable {
     /// Topic ids by name: when the loading began, and now.
-    private let loaded: SharedMap<String, TopicID>
-    var current: SharedMap<String, TopicID>
+    private let loaded: SharedMap<ExactString, TopicID>
+    var current: SharedMap<ExactString, TopicID>
     /// The end of the groups' log when it had been loaded.
     var loadedEnd = Offset.zero
 
-    init(loaded: SharedMap<String, TopicID>) {
+    init(loaded: SharedMap<ExactString, TopicID>) {
         self.loaded = loaded
         current = loaded
     }

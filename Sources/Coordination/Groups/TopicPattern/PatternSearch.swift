@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Compares one pattern with all topic names, a slice at a time. It can pause inside a name.
 ///
 /// Internal topics are left out: a consumer of everything does not mean its own offsets.
@@ -20,7 +22,7 @@ struct PatternSearch: Sendable {
 
     /// nil for a pattern that cannot be read. The log may bring one from Kafka; it matches nothing.
     private var run: PatternRun?
-    private var names: SortedKeys<String>.Iterator
+    private var names: SortedKeys<ExactString>.Iterator
     /// The name that `run` is in.
     private var name: String?
     private var found: [String] = []
@@ -30,7 +32,7 @@ struct PatternSearch: Sendable {
     /// The least that `init` takes from the budget.
     static func cost(ofReading pattern: String) -> Int { pattern.utf8.count * stepsPerSourceByte }
 
-    init(for pattern: String, in names: SortedKeys<String>, budget: inout Int) {
+    init(for pattern: String, in names: SortedKeys<ExactString>, budget: inout Int) {
         let program = (try? TopicPattern(pattern))?.program
         run = program.map(PatternRun.init)
         self.names = names.makeIterator()
@@ -52,7 +54,7 @@ struct PatternSearch: Sendable {
                     self.name = nil
                 }
             } else {
-                guard let next = names.next() else { return .topics(found) }
+                guard let next = names.next()?.text else { return .topics(found) }
                 name = next
                 run.begin(next)
                 allowance += next.utf8.count * Self.allowancePerByte

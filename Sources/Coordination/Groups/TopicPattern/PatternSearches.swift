@@ -24,14 +24,15 @@ struct PatternSearches: Sendable {
     /// The first one is being searched for.
     private var queue: [String] = []
     private var running: (search: PatternSearch, topicsChanged: Offset)?
-    private(set) var results: [String: Result] = [:]
+    private(set) var results: [ExactString: Result] = [:]
     /// The keys of `results`, oldest first.
     private var finished: [String] = []
 
     /// Queues the patterns that are not queued yet.
     mutating func request(_ patterns: [String], _ step: inout GroupStep) {
         let wasIdle = queue.isEmpty
-        for pattern in patterns where queue.count < Self.limit && !queue.contains(pattern) {
+        for pattern in patterns where queue.count < Self.limit && !queue.contains(exactly: pattern)
+        {
             queue.append(pattern)
         }
         if wasIdle { schedule(&step) }
@@ -59,7 +60,7 @@ struct PatternSearches: Sendable {
 
     private mutating func keep(_ result: Result, of pattern: String) {
         results[pattern] = result
-        finished.removeAll { $0 == pattern }
+        finished.removeAll { $0.exact == pattern.exact }
         finished.append(pattern)
         var names = results.values.reduce(0) { $0 + $1.nameCount }
         while finished.count > Self.limit || finished.count > 1 && names > Self.nameLimit {

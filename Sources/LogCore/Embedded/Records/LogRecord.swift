@@ -51,7 +51,7 @@ public struct LogRecord: Sendable {
 
     /// The value of the first header named `name`; nil when there is none, or it has no value.
     public func header(_ name: String) -> RecordBytes? {
-        headers.first { $0.name == name }?.value
+        headers.first { $0.name.exact == name.exact }?.value
     }
 
     private func bytes(at place: Place) -> RecordBytes? {
@@ -136,6 +136,11 @@ public struct LogHeader: Sendable, Hashable {
     public init(_ name: String, _ value: RecordBytes?) {
         self.name = name
         self.value = value
+    }
+
+    /// Names are compared by their bytes.
+    public static func == (left: Self, right: Self) -> Bool {
+        left.name.exact == right.name.exact && left.value == right.value
     }
 }
 

@@ -50,7 +50,7 @@ public final class LogStore: Sendable {
     let changes = Mutex<Void>(())
 
     struct State: Sendable {
-        var topics: [String: TopicCore]
+        var topics: [ExactString: TopicCore]
         var catalog: TopicCatalog
         var isClosed = false
     }

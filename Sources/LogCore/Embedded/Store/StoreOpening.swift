@@ -16,7 +16,7 @@ struct StoreOpening {
     func run() throws(LogStoreError) -> LogStore.State {
         let stored = try TopicCatalog.read(in: directory.path, world.files)
         var catalog = stored
-        var topics: [String: TopicCore] = [:]
+        var topics: [ExactString: TopicCore] = [:]
         do throws(LogError) {
             let found = Dictionary(grouping: directory.logs, by: \.topicPartition.topic)
             for line in stored.lines {

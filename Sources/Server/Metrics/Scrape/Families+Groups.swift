@@ -35,7 +35,8 @@ extension ScrapeSource {
     ) -> MetricFamily {
         var sums: [(group: String, topic: String, value: Int64?)] = []
         for row in rows {
-            let isSame = sums.last?.group == row.group && sums.last?.topic == row.partition.topic
+            let isSame =
+                sums.last?.group.exact == row.group.exact && sums.last?.topic == row.partition.topic
             let before = isSame ? sums.removeLast().value : 0
             sums.append(
                 (

@@ -35,7 +35,7 @@ extension ScrapeSource {
 
     /// Transactions that this broker coordinates.
     func transactionFamilies(_ overviews: [TransactionOverview]) -> [MetricFamily] {
-        var counts: [String: Int] = [:]
+        var counts: [ExactString: Int] = [:]
         for overview in overviews { counts.merge(overview.counts) { $0 + $1 } }
         let states = TransactionalProducer.statusNames.map { ($0, counts[$0] ?? 0) }
         let manager = "kafka_coordinator_transaction_transactionmarkerchannelmanager"

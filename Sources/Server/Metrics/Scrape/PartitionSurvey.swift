@@ -42,7 +42,7 @@ struct PartitionSurvey: Sendable {
     /// Partitions without a leader that could serve them.
     private(set) var leaderless = 0
     /// High watermarks by topic and partition, of the partitions in `rows`.
-    private var marks: [String: [Int32: Offset]] = [:]
+    private var marks: [ExactString: [Int32: Offset]] = [:]
 
     init(_ view: ClusterView, node: BrokerID) {
         for topic in view.image.topicsByName {
