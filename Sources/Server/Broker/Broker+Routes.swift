@@ -79,7 +79,7 @@ extension Broker {
             ApiVersionsHandler(
                 image: { view.now.image },
                 kraftVersion: { [quorum = member.quorum] in quorum.kraftVersion },
-                clock: storage.world.clock, announced: announced))
+                storage: storage, announced: announced))
         let byLoop = meters.map { $0.byLoop.map { Optional($0) } } ?? [nil]
         return byLoop.map { meters in
             RequestRouter(

@@ -19,6 +19,8 @@ final class Storage: Sendable {
     let unusableDirectories: [String]
     /// This life of the broker.
     let incarnation: UUID128
+    /// How long the broker has to wait for its slowest directory, as `DiskWatch` last measured it.
+    let diskWaitSeconds = Atomic<Int32>(0)
     private let withheld = Mutex<[TopicID: Set<PartitionIndex>]>([:])
 
     init(

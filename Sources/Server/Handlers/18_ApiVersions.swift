@@ -1,6 +1,7 @@
 internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 /// ApiVersions, versions 0 to 4 (KIP-35, KIP-511, KIP-584).
 ///
@@ -12,8 +13,9 @@ struct ApiVersionsHandler: RequestHandler {
     let image: @Sendable () -> MetadataImage
     /// That of the metadata log, which is no feature in the image. A controller does not name it.
     var kraftVersion: @Sendable () -> Int16 = { 0 }
-    /// Told to clients that ask for it, an extension of Apus. nil on a controller's listener.
-    var clock: (any Clock)?
+    /// For the time of day and the wait for disks, which are extensions of Apus. nil on a controller's
+    /// listener.
+    var storage: Storage?
     /// The router's routes and this one.
     let announced: [ApiVersionsResponse.ApiVersion]
 
@@ -29,7 +31,12 @@ struct ApiVersionsHandler: RequestHandler {
             return call.answer(response)
         }
         response.apiKeys = announced
-        if request.includeWallClock, let clock { response.wallClockMs = clock.wall().rawValue }
+        if request.includeWallClock, let storage {
+            response.wallClockMs = storage.world.clock.wall().rawValue
+        }
+        if request.includeDiskWait, let storage {
+            response.diskWaitSeconds = storage.diskWaitSeconds.load(ordering: .relaxed)
+        }
         let image = image()
         response.finalizedFeaturesEpoch = image.provenance.offset.rawValue
         let others = image.features.keys.map { ($0, image.features[$0] ?? 0) }

@@ -15,6 +15,8 @@ package struct ApiVersionsRequest: RequestMessage {
     package var clientSoftwareVersion: String = ""
     /// An extension of Apus: asks for `wallClockMs`. Kafka ignores it.
     package var includeWallClock: Bool = false
+    /// An extension of Apus: asks for `diskWaitSeconds`. Kafka ignores it.
+    package var includeDiskWait: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -30,6 +32,7 @@ package struct ApiVersionsRequest: RequestMessage {
             while try tags.advance(&reader) {
                 switch tags.tag {
                 case 10000: includeWallClock = try reader.readBool()
+                case 10001: includeDiskWait = try reader.readBool()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -47,6 +50,11 @@ package struct ApiVersionsRequest: RequestMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(includeWallClock)
                 tags.add(10000, field.finish())
+            }
+            if includeDiskWait {
+                var field = ByteWriter(capacity: 64)
+                field.write(includeDiskWait)
+                tags.add(10001, field.finish())
             }
             tags.finish(into: &writer)
         }
@@ -68,6 +76,9 @@ package struct ApiVersionsResponse: ResponseMessage {
     package var zkMigrationReady: Bool = false
     /// An extension of Apus: the time of day on the broker, if the request asks for it.
     package var wallClockMs: Int64 = -1
+    /// An extension of Apus: how long the broker has to wait for its slowest disk, if the request
+    /// asks for it.
+    package var diskWaitSeconds: Int32 = 0
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -91,6 +102,7 @@ package struct ApiVersionsResponse: ResponseMessage {
                     of: FinalizedFeatureKey.self, compact: true, version: version)
                 case 3: zkMigrationReady = try reader.readBool()
                 case 10000: wallClockMs = try reader.readInt64()
+                case 10001: diskWaitSeconds = try reader.readInt32()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -130,6 +142,11 @@ package struct ApiVersionsResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(wallClockMs)
                 tags.add(10000, field.finish())
+            }
+            if diskWaitSeconds != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(diskWaitSeconds)
+                tags.add(10001, field.finish())
             }
             tags.finish(into: &writer)
         }
