@@ -118,15 +118,18 @@ extension ControllerMachine {
     /// Forgets a broker that does not come back. It leaves all in-sync sets but those in which it is
     /// alone, for only it has the records there.
     ///
-    /// - Parameter forwarding: a target that is no longer registered is a success.
+    /// - Parameter forwarding: a target that is no longer registered is a success. A process that has
+    ///   registered with its id since then stays.
     package func unregisterBroker(
         _ request: UnregisterBrokerRequest, forwarding: Forwarding? = nil
     ) -> Decision<UnregisterBrokerResponse> {
         var response = UnregisterBrokerResponse()
         response.errorMessage = nil
         let id = BrokerID(request.brokerId)
+        if let target = forwarding?.targets["\(id)"], target != image.broker(id)?.incarnationID {
+            return Decision(response)
+        }
         guard let broker = image.broker(id) else {
-            if forwarding?.targets["\(id)"] != nil { return Decision(response) }
             response.errorCode = ErrorCode.brokerIdNotRegistered.rawValue
             response.errorMessage = "Broker \(id) is not registered."
             return Decision(response)
