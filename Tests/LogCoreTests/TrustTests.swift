@@ -55,6 +55,33 @@ import Testing
         try directory.close()
     }
 
+    @Test("records that have just been checked need no probe")
+    func justChecked() throws {
+        let (directory, log) = try filled()
+        scene.clock.advance(by: 600_001)
+        #expect(try log.verify(from: .zero, byteCount: 1000) == nil)
+        #expect(try isTrusted(log) && log.read(from: .zero, maxBytes: 1000).trust.probe == nil)
+        #expect(try log.read(from: .zero, maxBytes: 1000, withTrust: false).trust.byteCount == 0)
+        try directory.close()
+    }
+
+    @Test(
+        "a flipped base offset does not withhold the batch before it", arguments: [0, 4], [5, 7])
+    func batchBefore(from offset: Int64, byte: Int) throws {
+        let (directory, log) = try filled()
+        let size = try log.read(from: .zero, maxBytes: 1).count
+        let position = 5 * size + byte
+        let file = try PosixFileSystem().open("\(scene.partitionPath)/\(Self.first)", .readWrite)
+        let pristine = try scene.content(Self.first)[position]
+        try file.write(Bytes([pristine ^ 4]), at: position)
+        scene.clock.advance(by: 600_001)
+        #expect(try log.verify(from: Offset(offset), byteCount: 1000) != nil)
+        let slice = try log.read(from: Offset(offset), maxBytes: 1000)
+        #expect(slice.trust.byteCount == (5 - Int(offset)) * size)
+        try file.write(Bytes([pristine]), at: position)
+        try directory.close()
+    }
+
     @Test("whichever bit flips, a reader of single batches gets the right one or none")
     func everyBit() throws {
         let (directory, log) = try filled()

@@ -39,6 +39,9 @@ extension LogSlice {
 
 /// Deciding which records have to be checked before they are sent, and checking them.
 extension Log {
+    /// The log directory (`log.dirs`) that holds this log.
+    package var rootPath: String { context.path }
+
     /// Applies the probe that a slice asked for. Returns how many of the slice's bytes are still trusted.
     package func noteProbe(_ probe: FileProbe, for slice: LogSlice) throws(LogError) -> Int {
         guard let probed = slice.trust.probe else { return slice.trust.byteCount }
@@ -82,12 +85,11 @@ extension Log {
             if case .damage(let place, let reason) = finding {
                 damage = try noteDamage(at: place, reason, in: plan.part)
             }
-            let start = plan.range.lowerBound
+            let (start, end) = (plan.range.lowerBound, plan.soundEnd(after: finding))
             let now = context.world.clock.wall()
             try withContents { (contents, _) throws(LogError) in
                 guard let index = contents.segmentIndex(for: plan.part.target) else { return }
-                contents.segments[index].trusted.noteCheck(
-                    start..<max(start, finding.place.position), at: now)
+                contents.segments[index].trusted.noteCheck(start..<max(start, end), at: now)
             }
             return damage
         }
@@ -102,6 +104,20 @@ private struct CheckPlan: Sendable {
     /// The end of the segment that should hold the offset, if the slice begins in a later one. Compaction
     /// leaves such gaps, but so does a base offset that was flipped to a lower one.
     let earlier: SegmentPart?
+    /// A place in `part` before the slice's first batch, unless that is the segment's first.
+    let earlierStart: SegmentPart.Place
+
+    /// The position up to which batches may be sent. If the offsets of two batches do not ascend, a
+    /// finding names the first. The batch before that one may show that the fault is in the second.
+    func soundEnd(after finding: SegmentPart.Finding) -> Int {
+        let position = finding.place.position
+        guard case .damage = finding else { return position }
+        var longer = part
+        longer.start = earlierStart
+        let place = longer.check(byteCount: range.count).place
+        guard place.position == position else { return position }
+        return longer.endOfContiguousBatch(at: place) ?? position
+    }
 }
 
 extension LogContents {
@@ -111,7 +127,7 @@ extension LogContents {
     ) throws(LogError) -> (segment: Int, range: Range<Int>)? {
         guard offset >= startOffset, offset < endOffset else { return nil }
         let (slice, index) = try locateSlice(
-            from: offset, upTo: nil, maxBytes: byteCount, minOneBatch: true)
+            from: offset, upTo: nil, maxBytes: byteCount, minOneBatch: true, withTrust: false)
         guard let region = slice.region, let index else { return nil }
         return (index, region.position..<region.position + region.count)
     }
@@ -130,10 +146,11 @@ extension LogContents {
         var earlier: SegmentPart?
         if let home = segmentIndex(for: offset), home < index { earlier = try part(of: home) }
         var own = try part(of: index)
+        let earlierStart = own.start
         // Such a batch needs no earlier one to confirm its offset, so a reader can skip a damaged header.
         if (try? segments[index].batch(at: range.lowerBound, context))?.baseOffset == offset {
             own.start = SegmentPart.Place(position: range.lowerBound, offset: offset)
         }
-        return CheckPlan(range: range, part: own, earlier: earlier)
+        return CheckPlan(range: range, part: own, earlier: earlier, earlierStart: earlierStart)
     }
 }

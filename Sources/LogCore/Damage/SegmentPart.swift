@@ -118,6 +118,15 @@ struct SegmentPart: Sendable {
         return place == Place(position: size, offset: end) ? others.position : nil
     }
 
+    /// The end of the batch at a place, if it is sound and begins exactly where the one before it ends.
+    /// Its base offset cannot have risen then.
+    func endOfContiguousBatch(at place: Place) -> Int? {
+        guard place.position > start.position, case .sound(let header) = judge(place),
+            header.baseOffset == place.offset
+        else { return nil }
+        return place.position + header.sizeInBytes
+    }
+
     private func follows(_ header: RecordBatchHeader, _ place: Place) -> Bool {
         header.baseOffset >= place.offset && header.lastOffset < end
     }

@@ -95,24 +95,29 @@ extension Log {
     /// holds it all the same with `minOneBatch`, and without is empty and says that it was cut
     /// short. It is empty at the log's end too, and where `upTo` is at or below `offset`.
     ///
+    /// - Parameter withTrust: false leaves `LogSlice.trust` empty, for a reader that checks every batch.
     /// - Throws: `offsetOutOfRange` for offsets below the start or above the end of the log.
     package func read(
-        from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true
+        from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true,
+        withTrust: Bool = true
     ) throws(LogError) -> LogSlice {
         try withContents { (contents, _) throws(LogError) in
             try contents.read(
-                from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch)
+                from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch,
+                withTrust: withTrust)
         }
     }
 
     /// As `read`, for those who want committed data only: the slice ends before the last stable
     /// offset too, and the transactions that were aborted come with it.
     package func readCommitted(
-        from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true
+        from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true,
+        withTrust: Bool = true
     ) throws(LogError) -> CommittedSlice {
         try withContents { (contents, _) throws(LogError) in
             try contents.readCommitted(
-                from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch)
+                from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch,
+                withTrust: withTrust)
         }
     }
 

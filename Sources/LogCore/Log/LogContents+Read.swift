@@ -4,16 +4,17 @@ internal import ApusRecordFormat
 extension LogContents {
     /// Finds the bytes to answer a fetch with. See `Log.read` for the contract.
     mutating func read(
-        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool
+        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool, withTrust: Bool
     ) throws(LogError) -> LogSlice {
         try locateSlice(
-            from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch
+            from: offset, upTo: bound, maxBytes: maxBytes, minOneBatch: minOneBatch,
+            withTrust: withTrust
         ).slice
     }
 
     /// As `read`, with the number of the segment that the slice is of.
     mutating func locateSlice(
-        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool
+        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool, withTrust: Bool
     ) throws(LogError) -> (slice: LogSlice, segment: Int?) {
         guard offset >= startOffset, offset <= endOffset else {
             throw .offsetOutOfRange(requested: offset, start: startOffset, end: endOffset)
@@ -50,7 +51,7 @@ extension LogContents {
         }
         let region = FileRegion(file: file, position: position, count: count)
         var found = slice(offset, region: region, isTruncated: !(isWhole && isLast))
-        found.trust = trust(in: position..<position + count, ofSegment: index)
+        if withTrust { found.trust = trust(in: position..<position + count, ofSegment: index) }
         return (found, index)
     }
 

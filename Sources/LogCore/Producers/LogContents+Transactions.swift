@@ -38,11 +38,12 @@ extension LogContents {
 
     /// See `Log.readCommitted`.
     mutating func readCommitted(
-        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool
+        from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool, withTrust: Bool
     ) throws(LogError) -> CommittedSlice {
         let stable = min(bound ?? endOffset, lastStableOffset)
         let (slice, segment) = try locateSlice(
-            from: offset, upTo: stable, maxBytes: maxBytes, minOneBatch: minOneBatch)
+            from: offset, upTo: stable, maxBytes: maxBytes, minOneBatch: minOneBatch,
+            withTrust: withTrust)
         guard let region = slice.region, let segment,
             // Most logs never see a transaction: where the slice ends need not be found out then.
             segments[segment...].contains(where: { $0.transactionIndex != nil })

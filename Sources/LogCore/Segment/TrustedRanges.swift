@@ -63,7 +63,10 @@ struct TrustedRanges: Sendable {
     }
 
     mutating func noteCheck(_ range: Range<Int>, at now: Timestamp) {
-        if !range.isEmpty { add(Entry(range: range, since: now, isChecked: true)) }
+        if range.isEmpty { return }
+        add(Entry(range: range, since: now, isChecked: true))
+        // The check has just read these pages, so the fetch that waited for it needs no probe.
+        probed = Entry(range: range, since: now)
     }
 
     private mutating func add(_ entry: Entry) {

@@ -40,9 +40,11 @@ extension PartitionCore {
             let wanted = min(step, max(bytesLeft, 1))
             let found = try calling { () throws(LogError) in
                 isCommitted
-                    ? try log.readCommitted(from: Offset(before), maxBytes: wanted)
+                    ? try log.readCommitted(
+                        from: Offset(before), maxBytes: wanted, withTrust: false)
                     : CommittedSlice(
-                        slice: try log.read(from: Offset(before), maxBytes: wanted), aborted: [])
+                        slice: try log.read(
+                            from: Offset(before), maxBytes: wanted, withTrust: false), aborted: [])
             }
             guard let region = found.slice.region else { break }
             bytesLeft -= region.count

@@ -54,7 +54,8 @@ extension PartitionCore {
         if let ending { throw ending }
         let (before, end, room) = (offsets.lowerBound, offsets.upperBound, buffer.capacity)
         let found = try calling { () throws(LogError) in
-            try log.readCommitted(from: Offset(before), upTo: Offset(end), maxBytes: room)
+            try log.readCommitted(
+                from: Offset(before), upTo: Offset(end), maxBytes: room, withTrust: false)
         }
         guard let region = found.slice.region else { return end }
         if region.count > room { buffer = ByteStorage(capacity: region.count) }

@@ -44,15 +44,16 @@ final class ReadChecks: Sendable {
         let request: Request
         /// The damage whose repair has just been tried.
         var tried: DamagedPlace?
+
+        var disk: String { request.partition.log.rootPath }
     }
     private struct State {
         var phases: [Request: Phase] = [:]
-        var waiting = Queue<Job>()
-        var runningCount = 0
+        var jobs = DiskQueues<Job>(width: ReadChecks.width)
     }
 
     private static let limit = 10_000
-    /// Checks that run at once: half of the lane, which coordinators need for loading.
+    /// Half of the lane, which coordinators need for loading.
     private static let width = 2
     private static let retryMilliseconds: Int64 = 1000
 
@@ -118,7 +119,8 @@ final class ReadChecks: Sendable {
             case nil: if state.phases.count >= Self.limit { return nil }
             }
             state.phases[request] = .checking
-            state.waiting.append(Job(request: request))
+            let job = Job(request: request)
+            state.jobs.append(job, for: job.disk)
             return .checking
         }
         startNext()
@@ -126,24 +128,17 @@ final class ReadChecks: Sendable {
     }
 
     private func startNext() {
-        let job = state.withLock { state -> Job? in
-            guard state.runningCount < Self.width, let job = state.waiting.popFirst() else {
-                return nil
-            }
-            state.runningCount += 1
-            return job
-        }
-        guard let job else { return }
+        guard let job = state.withLock({ $0.jobs.startNext() }) else { return }
         let isTaken = world.background.submit(to: .loading) { [self] in
             run(job)
-            state.withLock { $0.runningCount -= 1 }
+            state.withLock { $0.jobs.finish(on: job.disk) }
             startNext()
         }
         if isTaken { return }
         // The next fetch tries again.
         state.withLock { state in
-            state.runningCount -= 1
-            state.waiting.append(job)
+            state.jobs.finish(on: job.disk)
+            state.jobs.append(job, for: job.disk)
         }
     }
 
@@ -171,7 +166,8 @@ final class ReadChecks: Sendable {
     private func repair(_ place: DamagedPlace, for request: Request) {
         set(.repairing, of: request)
         damage.repair(request.partition, at: place.offset) { [self] in
-            state.withLock { $0.waiting.append(Job(request: request, tried: place)) }
+            let job = Job(request: request, tried: place)
+            state.withLock { $0.jobs.append(job, for: job.disk) }
             startNext()
         }
     }
