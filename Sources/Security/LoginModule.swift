@@ -91,11 +91,30 @@ public struct LoginModule: Sendable {
     private static func take(
         from rest: inout Substring, upTo quote: Character
     ) throws(LoginRefused) -> String {
-        var text = ""
-        while let character = rest.popFirst() {
-            if character == quote { return text }
-            text.append(character == "\\" ? rest.popFirst() ?? character : character)
+        // By scalars, because a combining mark would join a quote or a backslash before it.
+        var (text, scalars) = ("", rest.unicodeScalars)
+        while let scalar = scalars.popFirst() {
+            if Character(scalar) == quote {
+                rest = Substring(scalars)
+                return text
+            }
+            text.unicodeScalars.append(scalar == "\\" ? unescape(&scalars) : scalar)
         }
         throw LoginRefused("a closing quote is missing")
+    }
+
+    /// The character that a backslash before `rest` stands for, as in Java's `StreamTokenizer`.
+    private static func unescape(_ rest: inout Substring.UnicodeScalarView) -> Unicode.Scalar {
+        guard let first = rest.first else { return "\\" }
+        let digits = rest.prefix(first <= "3" ? 3 : 2).prefix { ("0"..."7").contains($0) }
+        if let code = UInt8(String(digits), radix: 8) {
+            rest = rest.dropFirst(digits.count)
+            return Unicode.Scalar(code)
+        }
+        rest = rest.dropFirst()
+        let controls: [Unicode.Scalar: Unicode.Scalar] = [
+            "a": "\u{7}", "b": "\u{8}", "t": "\t", "n": "\n", "v": "\u{b}", "f": "\u{c}", "r": "\r",
+        ]
+        return controls[first] ?? first
     }
 }

@@ -23,6 +23,47 @@ internal import Testing
         }
     }
 
+    private func typedLines(_ input: [UInt8], inPiecesOf size: Int) throws -> [[UInt8]] {
+        var lines = TypedLines()
+        let pieces = stride(from: 0, to: input.count, by: size).map {
+            Bytes(Array(input[$0..<min($0 + size, input.count)]))
+        }
+        return try (pieces + [.empty]).flatMap { try lines.add($0).map(\.array) }
+    }
+
+    @Test(
+        "saved lines are the same in each encoding, however the input is cut",
+        arguments: [
+            ("a😀\r\n\r\nb\rc\r\n\u{feff}d", ["a😀", "", "b\rc", "d"]), ("a\rb\r", ["a", "b"]),
+            ("", []),
+        ] as [(String, [String])])
+    func saved(text: String, expected: [String]) throws {
+        let units = ("\u{feff}" + text).utf16.map { [UInt8($0 >> 8), UInt8($0 & 0xff)] }
+        let forms = [
+            Array(text.utf8), Array(("\u{feff}" + text).utf8), units.flatMap { $0 },
+            units.flatMap { $0.reversed() },
+        ]
+        for form in forms {
+            for size in 1...form.count + 1 {
+                #expect(try typedLines(form, inPiecesOf: size) == expected.map { Array($0.utf8) })
+            }
+        }
+    }
+
+    @Test(
+        "binary records that start as UTF-16 does stay as they are",
+        arguments: [[0xff, 0xfe], [0xff, 0xfe, 0, 1], [0x61, 0, 0x62, 0, 0x63]] as [[UInt8]])
+    func binary(line: [UInt8]) throws {
+        #expect(try typedLines(line + [0x0a], inPiecesOf: 100) == [line])
+    }
+
+    @Test("UTF-16 that ends within a character is refused")
+    func cutShort() {
+        #expect(throws: TypedLines.Unreadable.self) {
+            try typedLines([0xff, 0xfe, 0x61, 0, 0x3d, 0xd8], inPiecesOf: 100)
+        }
+    }
+
     @Test("a line may not be longer than the limit; those before it are given")
     func tooLong() throws {
         var splitter = LineSplitter(limit: 10)

@@ -30,6 +30,18 @@ import Testing
     }
 
     @Test(
+        "a backslash between quotes escapes as in Java",
+        arguments: [
+            (#"a\tb\n\r"#, "a\tb\n\r"), (#"\a\b\f\v"#, "\u{7}\u{8}\u{c}\u{b}"),
+            (#"\101\1011\477\8\374"#, "AA1'78ü"), (#"\\t\q\u0041"#, #"\tqu0041"#),
+            ("\\\"\u{301}", "\"\u{301}"),
+        ])
+    func escapes(written: String, meant: String) throws {
+        let module = try LoginModule("Module required user_alice=\"\(written)\";")
+        #expect(module.password(of: "alice")?.matches(Secret(meant)) == true)
+    }
+
+    @Test(
         "what is wrong is said without the secrets",
         arguments: [
             "", "Module", "Module required", "Module maybe;", "Module required password;",

@@ -11,7 +11,8 @@ struct Issuer {
 
     init() throws {
         jwks = try Self.text("jwks.json")
-        keys = try SigningKeys(jwks: Bytes(jwks))
+        // With a byte-order mark, as an editor may save it.
+        keys = try SigningKeys(jwks: Bytes("\u{feff}" + jwks))
         rules.issuer = "issuer"
         rules.audiences = ["apus"]
     }

@@ -20,6 +20,11 @@ package enum JSONValue: Equatable {
         self = try reader.wholeText()
     }
 
+    /// Reads a document that an editor may have saved, in any encoding that `TypedText` knows.
+    package init(saved document: Bytes) throws(Malformed) {
+        try self.init(TypedText(document).map { Bytes($0.string) } ?? document)
+    }
+
     package subscript(name: String) -> JSONValue? {
         if case .object(let members) = self { members[name] } else { nil }
     }

@@ -207,7 +207,7 @@ private final class TokenFile: Sendable {
     var current: Secret { token.withLock { $0 } }
 
     func reload() throws(FileError) {
-        let text = try files.readAll(path, limit: 64 << 10).text ?? ""
-        token.withLock { $0 = Secret(ConfigurationText.trim(text)) }
+        let text = try files.readText(path, limit: 64 << 10)
+        token.withLock { $0 = Secret(text.trimmed) }
     }
 }

@@ -78,34 +78,47 @@ struct UserSet: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let password = try await text(session).prefix { !$0.isNewline }
+        let password = try await readPassword(session)
         if password.isEmpty {
             throw UsageError(
                 reason: "the password is empty; give one on standard input, or with --password-file"
             )
         }
+        if password.first?.isWhitespace == true || password.last?.isWhitespace == true {
+            session.note("the password starts or ends with a blank, which is part of it")
+        }
         for credential in credentials {
-            try await session.admin.set(credential, password: Secret(String(password)))
+            try await session.admin.set(credential, password: Secret(password))
         }
         session.write(credentials)
         return .success
     }
 
-    /// Text whose first line is the password.
-    private func text(_ session: ClusterSession) async throws -> String {
-        if let file { return try session.shell.text(ofFile: file) }
-        if session.shell.ask != nil {
+    private func readPassword(_ session: ClusterSession) async throws -> String {
+        if file == nil, session.shell.ask != nil {
             guard let first = session.ask("New password: ", hidesAnswer: true) else { return "" }
             if first == session.ask("Once more: ", hidesAnswer: true) { return first }
             throw ClientError.invalid("the two passwords differ; try again")
         }
         defer { session.restartTimeout() }
-        var lines = LineSplitter(limit: 4096)
+        let text =
+            if let file { try session.shell.saved(file) } else {
+                try await firstLine(of: session.shell.input)
+            }
+        if text.encoding == .latin1 { session.note("the password is not UTF-8; read as Latin-1") }
+        return text.firstLine
+    }
+
+    private func firstLine(of input: Input) async throws -> TypedText {
+        var lines = TypedLines(limit: 4096)
         while true {
-            let piece = try await session.shell.input.read()
-            guard let line = piece.isEmpty ? lines.end() ?? .empty : try lines.add(piece).first
-            else { continue }
-            guard let text = line.text else {
+            let piece = try await input.read()
+            let line: Bytes?
+            do { line = try lines.add(piece).first } catch {
+                throw UsageError(reason: "the password's line \(error.reason)")
+            }
+            if line == nil, !piece.isEmpty { continue }
+            guard let text = TypedText(line ?? .empty) else {
                 throw UsageError(reason: "a password in UTF-8 expected")
             }
             return text

@@ -20,31 +20,6 @@ extension Shell {
         return shell
     }
 
-    /// The text of a small file. It may be a pipe, as in `<(pass show kafka)`, which `files` would
-    /// take for an empty file.
-    func text(ofFile path: String) throws(UsageError) -> String {
-        // Safe: these calls do not keep the pointers they get, and `piece` has the size that is given.
-        func failure() -> UsageError {
-            let reason = unsafe String(cString: strerror(errno))
-            return UsageError(reason: "\(path): \(reason); name a file that you can read")
-        }
-        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure() }
-        defer { close(descriptor) }
-        var content: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 4096)
-        while content.count <= 1 << 20 {
-            let count = unsafe read(descriptor, &piece, piece.count)
-            if count < 0, errno != EINTR { throw failure() }
-            if count == 0 { break }
-            content += piece.prefix(max(count, 0))
-        }
-        guard content.count <= 1 << 20, let text = Bytes(content).text else {
-            throw UsageError(reason: "\(path): UTF-8 text of at most 1 MiB expected")
-        }
-        return text
-    }
-
     private static func askTerminal(_ question: String, hidesAnswer: Bool) -> String? {
         // Safe: these calls do not keep the pointers they get.
         var before = termios()

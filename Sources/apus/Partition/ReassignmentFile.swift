@@ -15,7 +15,7 @@ enum ReassignmentFile {
         _ path: String, _ files: any FileSystem
     ) throws(ClientError) -> [TopicPartition: [BrokerID]] {
         let content: JSONValue
-        do { content = try JSONValue(try files.readAll(path, limit: largest)) } catch {
+        do { content = try JSONValue(saved: try files.readToEnd(path, limit: largest)) } catch {
             throw .invalid("\(path): \(error)")
         }
         guard let entries = content["partitions"]?.elements else {

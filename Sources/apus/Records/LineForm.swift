@@ -8,6 +8,8 @@ struct LineForm {
     /// What is wrong with a line.
     struct Malformed: Error { let reason: String }
 
+    /// Whether lines are taken byte for byte.
+    let isRaw: Bool
     private let isJSON: Bool
     private let separator: String?
     private let separatorBytes: Bytes
@@ -17,6 +19,7 @@ struct LineForm {
 
     init(_ options: Options) throws(UsageError) {
         try options.refuse("--from-json", with: "--key-separator", "--null")
+        isRaw = options.has("--raw")
         isJSON = options.has("--from-json")
         separator = options.text("--key-separator")
         if separator == "" { throw UsageError(reason: "--key-separator needs some text") }
@@ -26,12 +29,15 @@ struct LineForm {
         partition = try options.number("--partition", in: 0...Int32.max).map { PartitionIndex($0) }
     }
 
-    func record(_ line: Bytes) throws(Malformed) -> ProducerRecord {
-        if isJSON { return try record(json: line) }
+    /// Returns nil for a blank line that cannot be a record: it is not JSON, or has no separator.
+    func record(_ line: Bytes) throws(Malformed) -> ProducerRecord? {
+        var isBlank: Bool { (0..<line.count).allSatisfy { line[$0] == 0x20 || line[$0] == 0x09 } }
+        if isJSON { return isBlank ? nil : try record(json: line) }
         var key: Bytes?
         var value = line
         if let separator {
             guard let parts = line.split(at: separatorBytes) else {
+                if isBlank { return nil }
                 throw Malformed(reason: "has no \"\(separator)\" between key and value")
             }
             key = parts.before == null ? nil : parts.before
@@ -43,7 +49,9 @@ struct LineForm {
 
     private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
         let object: JSONValue
-        do { object = try JSONValue(line) } catch { throw Malformed(reason: "is \(error)") }
+        do { object = try JSONValue(line) } catch {
+            throw Malformed(reason: line.text == nil ? "is not UTF-8" : "is \(error)")
+        }
         // A forgotten value must not become a tombstone.
         guard let value = object["value"] else { throw Malformed(reason: "has no \"value\"") }
         var record = ProducerRecord(

@@ -9,13 +9,15 @@ struct LineSplitter {
         var description: String { "it has more than \(limit) bytes" }
     }
 
+    static let defaultLimit = 128 << 20
+
     /// The most that one line may have.
     private let limit: Int
     /// The beginning of a line whose end has not come yet, in pieces.
     private var begun: [Bytes] = []
     private var begunCount = 0
 
-    init(limit: Int = 128 << 20) { self.limit = limit }
+    init(limit: Int = defaultLimit) { self.limit = limit }
 
     /// The lines that a piece ends. Those within the piece share its memory.
     mutating func add(_ piece: Bytes) throws(TooLong) -> [Bytes] {

@@ -17,6 +17,8 @@ struct ProduceCommand: ClusterCommand {
                                   tombstone
           --from-json             lines are objects as consume --json prints them; key,
                                   value, headers and timestamp are taken
+          --raw                   keeps CR and byte-order marks, and does not convert
+                                  UTF-16
           -H, --header NAME=VALUE
                                   for each record; may be repeated
           -p, --partition N       else the key's own, as Kafka's clients choose it
@@ -39,7 +41,8 @@ struct ProduceCommand: ClusterCommand {
             Option("--partition", "N", or: ["-p"]),
             Option("--header", "NAME=VALUE", repeats: true, or: ["-H"]),
             Option("--acks", "0|1|all"),
-            Option("--linger", "T"), Option("--from-json"), Option("--details", or: ["-v"]),
+            Option("--linger", "T"), Option("--from-json"), Option("--raw"),
+            Option("--details", or: ["-v"]),
         ]
 
     private let topic: String

@@ -8,9 +8,10 @@ struct ProduceRun {
     private let topic: String
     private let form: LineForm
     private let session: ClusterSession
-    private var lines = LineSplitter()
-    /// Lines that were sent.
-    private var sent = 0
+    private var lines: TypedLines
+    /// Lines that were sent, or skipped because they are blank.
+    private var linesDone = 0
+    private var recordsSent = 0
     /// Partitions whose first failure was said. Others of theirs are counted only.
     private var said: Set<TopicPartition> = []
     /// That of what failed first: what follows is its consequence as a rule.
@@ -21,6 +22,7 @@ struct ProduceRun {
         self.topic = topic
         self.form = form
         self.session = session
+        lines = TypedLines(isRaw: form.isRaw)
     }
 
     /// Sends lines until the input ends, or it makes no sense to go on.
@@ -31,8 +33,8 @@ struct ProduceRun {
                 let piece = try await session.shell.input.read()
                 if await sayFailures().isUnreachable {
                     // Each batch would wait for its time to run out.
-                    if !piece.isEmpty || lines.end() != nil {
-                        say(ClientError.invalid("the input after line \(sent) was not sent"))
+                    if !piece.isEmpty || (try? lines.add(piece))?.isEmpty != true {
+                        say(ClientError.invalid("the input after line \(linesDone) was not sent"))
                     }
                     return
                 }
@@ -55,16 +57,23 @@ struct ProduceRun {
     /// The lines that end with a piece; of an empty one, the end of the input, the last line.
     private mutating func send(_ piece: Bytes) async throws {
         var records: [ProducerRecord] = []
+        var numbers: [Int] = []
         var problem: ClientError?
         for line in try ended(by: piece) {
-            do throws(LineForm.Malformed) { records.append(try form.record(line)) } catch {
-                problem = notSent(after: sent + records.count, error.reason)
+            do throws(LineForm.Malformed) {
+                if let record = try form.record(line) {
+                    records.append(record)
+                    numbers.append(linesDone + 1)
+                }
+            } catch {
+                problem = notSent(error.reason)
                 break
             }
+            linesDone += 1
         }
         try await producer.send(records, to: topic)
-        sent += records.count
-        if producer.configuration.keepsReceipts { await writeReceipts() }
+        if producer.configuration.keepsReceipts { await writeReceipts(ofLines: numbers) }
+        recordsSent += records.count
         if let problem { throw problem }
     }
 
@@ -78,33 +87,32 @@ struct ProduceRun {
         }
     }
 
-    /// Waits for the lines sent so far, and says where each went.
-    private func writeReceipts() async {
+    /// Waits for the lines that were just sent, and says where each went.
+    private func writeReceipts(ofLines numbers: [Int]) async {
         _ = await producer.flush()
         for receipt in await producer.takeReceipts() {
+            let line = numbers[receipt.number - 1 - recordsSent]
             if session.usesJSON {
                 var object = JSONObject(session.output)
-                object.add("line", Int64(receipt.number))
+                object.add("line", Int64(line))
                 object.add(receipt.partition)
                 object.add("offset", receipt.offset?.rawValue)
                 object.end()
             } else {
                 session.output.write(
-                    "line \(receipt.number): \(receipt.partition) offset \(receipt.offset.text)\n")
+                    "line \(line): \(receipt.partition) offset \(receipt.offset.text)\n")
             }
         }
         session.output.flush()
     }
 
     private mutating func ended(by piece: Bytes) throws -> [Bytes] {
-        if piece.isEmpty { return lines.end().map { [$0] } ?? [] }
-        do throws(LineSplitter.TooLong) { return try lines.add(piece) } catch {
-            throw notSent(after: sent, "is too long: \(error)")
-        }
+        do { return try lines.add(piece) } catch { throw notSent(error.reason) }
     }
 
-    private func notSent(after line: Int, _ reason: String) -> ClientError {
-        .invalid("line \(line + 1) \(reason); correct it, then send it and those after it again")
+    private func notSent(_ reason: String) -> ClientError {
+        .invalid(
+            "line \(linesDone + 1) \(reason); correct it, then send it and those after it again")
     }
 
     // MARK: Complaints
