@@ -39,7 +39,9 @@ internal import Testing
                 ], "\(outcome.errors)")
         }
         let expected = inputs.flatMap { _ in ["k1 5 päid", "k1 -1 NULL"] }
-        #expect(await desk("consume t --format %k\\t%S\\t%s\\n").map { $0.replacing("\t", with: " ") } == expected)
+        #expect(
+            await desk("consume t --format %k\\t%S\\t%s\\n").map { $0.replacing("\t", with: " ") }
+                == expected)
 
         let path = desk.place.path + "/saved"
         for form in try forms(of: "bootstrap.servers=\(desk.broker.address)\n") {
@@ -49,7 +51,9 @@ internal import Testing
             }
             #expect(outcome.lines == ["t"], "\(outcome.errors)")
         }
-        for form in try forms(of: "{\"partitions\":\n[{\"topic\":\"t\",\"partition\":0,\"replicas\":[7]}]}") {
+        for form in try forms(
+            of: "{\"partitions\":\n[{\"topic\":\"t\",\"partition\":0,\"replicas\":[7]}]}")
+        {
             try desk.place.write(form, to: "saved")
             let plan = try? ReassignmentFile.read(path, PosixFileSystem())
             #expect(plan.map { Array($0.values) } == [[BrokerID(7)]])

@@ -29,7 +29,9 @@ package struct SigningKeys: Sendable {
                 "the JWKS has \(document.count) bytes, the limit is \(Self.byteLimit)")
         }
         let json: JSONValue
-        do { json = try JSONValue(saved: document) } catch { throw LoginRefused("the JWKS is \(error)") }
+        do { json = try JSONValue(saved: document) } catch {
+            throw LoginRefused("the JWKS is \(error)")
+        }
         guard let entries = json["keys"]?.elements, entries.count <= Self.keyLimit else {
             throw LoginRefused("a JWKS must have a list \"keys\" of at most \(Self.keyLimit) keys")
         }
