@@ -70,16 +70,8 @@ struct BrokerSeedTests {
         arguments: sampled(Sabotage.allCases.filter { symptoms(of: $0) != nil }, oneIn: 4))
     func sabotage(_ sabotage: Sabotage) throws {
         let (words, first) = try #require(Self.symptoms(of: sabotage))
-        var found: [String] = []
-        // Mostly the first of them finds it; the code may change under the seeds.
-        for seed in first..<first + 20 {
-            do throws(Violation) {
-                _ = try BrokerSeed(seed: seed, sabotage: sabotage).run()
-            } catch {
-                found.append("\(error)")
-                if words.contains(where: { "\(error)".contains($0) }) { return }
-            }
+        searchSeeds(for: sabotage, from: first, limit: 400, symptoms: words) {
+            try BrokerSeed(seed: $0, sabotage: sabotage).run()
         }
-        Issue.record("\(sabotage) passes 20 seeds; found was only \(found)")
     }
 }

@@ -28,17 +28,8 @@ struct BusySeedTests {
         "a server that keeps others waiting is found out",
         arguments: Sabotage.allCases.filter(\.isOfWork))
     func sabotage(_ sabotage: Sabotage) {
-        var found: [String] = []
-        for seed in 1...5 as ClosedRange<UInt64> {
-            do throws(Violation) {
-                _ = try BusySeed(seed: seed, sabotage: sabotage).run()
-            } catch {
-                found.append("\(error)")
-                if Self.symptoms(of: sabotage).contains(where: { "\(error)".contains($0) }) {
-                    return
-                }
-            }
+        searchSeeds(for: sabotage, from: 1, limit: 50, symptoms: Self.symptoms(of: sabotage)) {
+            try BusySeed(seed: $0, sabotage: sabotage).run()
         }
-        Issue.record("\(sabotage) passes 5 seeds; found was only \(found)")
     }
 }

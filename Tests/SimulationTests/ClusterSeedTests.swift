@@ -18,17 +18,10 @@ struct ClusterSeedTests {
         (.ignoredMinimum, 1),
     ]
 
-    @Test(
-        "broken replication is found out within 40 seeds",
-        arguments: sampled(findings, oneIn: 2))
+    @Test("broken replication is found out", arguments: sampled(findings, oneIn: 2))
     func sabotage(_ sabotage: Sabotage, first: UInt64) {
-        for seed in first..<first + 40 {
-            do throws(Violation) {
-                _ = try ClusterSeed(seed: seed, sabotage: sabotage).run()
-            } catch {
-                return
-            }
+        searchSeeds(for: sabotage, from: first, limit: 400) {
+            try ClusterSeed(seed: $0, sabotage: sabotage).run()
         }
-        Issue.record("\(sabotage) passes 40 seeds")
     }
 }

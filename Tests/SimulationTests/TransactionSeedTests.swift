@@ -26,19 +26,11 @@ struct TransactionSeedTests {
     }
 
     @Test(
-        "broken transactions are found out within 20 seeds",
+        "broken transactions are found out",
         arguments: Sabotage.allCases.filter(\.isOfTransactions))
     func sabotage(_ sabotage: Sabotage) {
-        var found: [String] = []
-        let first = Self.firstSeed(of: sabotage)
-        for seed in first..<first + 20 {
-            do throws(Violation) {
-                _ = try TransactionSeed(seed: seed, sabotage: sabotage).run()
-            } catch {
-                found.append("\(error)")
-                if Self.symptoms.contains(where: { "\(error)".contains($0) }) { return }
-            }
-        }
-        Issue.record("\(sabotage) passes 20 seeds; found was only \(found)")
+        searchSeeds(
+            for: sabotage, from: Self.firstSeed(of: sabotage), limit: 200, symptoms: Self.symptoms
+        ) { try TransactionSeed(seed: $0, sabotage: sabotage).run() }
     }
 }

@@ -29,16 +29,9 @@ struct QuorumSeedTests {
     @Test(
         "a broken quorum is caught", arguments: QuorumSabotage.allCases.filter { $0 != .none })
     func sabotage(_ sabotage: QuorumSabotage) throws {
-        var found = ""
         let first = try #require(Self.seeds[sabotage])
-        for seed in first..<first + 2000 {
-            do throws(Violation) {
-                _ = try QuorumSeed(seed: seed, sabotage: sabotage).run()
-            } catch {
-                found = "\(error)"
-                if found.contains(sabotage.crime) { return }
-            }
+        searchSeeds(for: sabotage, from: first, limit: 2000, symptoms: [sabotage.crime]) {
+            try QuorumSeed(seed: $0, sabotage: sabotage).run()
         }
-        Issue.record("\(sabotage) is not caught; found was only \(found)")
     }
 }
