@@ -1,3 +1,4 @@
+import ApusCoordination
 import ApusPrimitives
 import Testing
 
@@ -27,6 +28,56 @@ struct ClusterIncidentTests {
             try check.require(pausesBelow: 15_000, for: 1000, "without two nodes")
         }
         #expect(violation?.description.hasSuffix("for 15000 ms without two nodes") == true)
+    }
+
+    @Test("the availability check fails if only a group coordinator takes no commits")
+    func coordinatorAvailability() throws {
+        let field = try ClusterField(of: 5, overrides: ["offsets.topic.replication.factor=1"])
+        let coordinator = try field.coordinator()
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let check = AvailabilityCheck(topic, in: field.scene)
+        check.start()
+        defer { check.stop() }
+        try check.require(pausesBelow: 5000, "with all nodes")
+        field.node(coordinator).kill()
+        let violation = #expect(throws: Violation.self) {
+            try check.require(pausesBelow: 5000, for: 1000, "without the coordinator")
+        }
+        #expect(violation?.description.contains("__consumer_offsets-0 acknowledges") == true)
+    }
+
+    @Test(
+        "a restored node may discard only those committed records that the cluster had lost before",
+        arguments: [true, false])
+    func revivedRecords(wereLostBefore: Bool) throws {
+        // No checkpoint of the high watermark is written, so no tail is set aside.
+        let field = try ClusterField(
+            overrides: ["replica.high.watermark.checkpoint.interval.ms=600000"])
+        let (nodes, victim) = (field.scene.nodes, field.node(1))
+        let topic = ReplicatedTopic(ClusterField.topicName, partitions: 1, judge: field.scene.judge)
+        let check = CommittedBatchCheck(topic, in: field.scene)
+        try field.insist(field.records(0..<3))
+        try field.requireEqualReplicas()
+        let backup = victim.backUp()
+        topic.committed[0] = Set(StoredLog("/data/\(ClusterField.partition)", on: backup).batches)
+        if !wereLostBefore { check.noteRestore(of: victim.id, from: backup, among: nodes) }
+        for node in nodes { node.losePower(.nothing) }
+        try field.start(field.replicas)
+        #expect(try field.insist(field.records(3..<4)) == 0)
+        try field.requireEqualReplicas()
+        if wereLostBefore { check.noteRestore(of: victim.id, from: backup, among: nodes) }
+        victim.kill()
+        victim.restore(backup)
+        try field.until("1 is out") { try field.partition().isr.count == 2 }
+        var violation = ""
+        do {
+            try field.start([1])
+            try field.requireEqualReplicas()
+        } catch {
+            violation = "\(error)"
+        }
+        #expect(wereLostBefore ? violation.isEmpty : violation.contains("node 1 discards"))
+        withExtendedLifetime(check) {}
     }
 
     @Test("a follower that truncates committed records is noticed, though it fetches them again")

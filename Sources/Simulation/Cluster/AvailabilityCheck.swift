@@ -2,16 +2,25 @@ internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusServer
 internal import ApusWireProtocol
 
-/// Checks how long the partitions of a topic go without acknowledging a write with acks=all.
+/// Checks how long partitions go without acknowledging a write: those of a topic, and those of `__consumer_offsets`.
 ///
-/// It writes a record to each partition ten times a second, at the leader that the newest metadata names. It never
-/// waits for one node before it asks another, so a pause is the cluster's and not a client's. No record is sent twice.
+/// Ten times a second it writes a record with acks=all to each partition of the topic, and commits an offset to each
+/// group coordinator. It asks the leader that the newest metadata names. It never waits for one node before it asks
+/// another, so a pause is the cluster's and not a client's. No record is sent twice.
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class AvailabilityCheck: @unchecked Sendable {
+    private enum Write {
+        case record(PartitionHistory)
+        case offset(group: String)
+    }
+
     private struct Probe {
+        let partition: TopicPartition
+        let write: Write
         let link: ClusterLink
         var nextNumber: Int32 = 0
         /// Nodes that have not responded yet.
@@ -21,20 +30,40 @@ final class AvailabilityCheck: @unchecked Sendable {
 
     private let scene: ClusterScene
     private let topic: ReplicatedTopic
-    /// By partition.
-    private var probes: [Probe]
+    private var probes: [Probe] = []
 
     /// No other producer of a run has this number.
     private static let producer: Int32 = 1000
     private static let interval: Int64 = 100
 
+    /// Coordinators are checked only if their topic exists by now.
     init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
         (self.scene, self.topic) = (scene, topic)
-        probes = topic.histories.map { history in
+        for (index, history) in zip(Int32(0)..., topic.histories) {
             history.expect(.atMostOnce, of: Self.producer)
-            return Probe(link: ClusterLink("probe-\(history.name)", of: topic, in: scene, seed: 1))
+            let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(index))
+            add(.record(history), to: partition)
+        }
+        guard let image = scene.nodes.image, let offsets = image.topic(named: "__consumer_offsets")
+        else { return }
+        var number = 0
+        while probes.count < topic.histories.count + offsets.partitions.count {
+            number += 1
+            let group = "probe-\(number)"
+            guard let partition = image.partition(coordinating: group, in: offsets.name),
+                !partitions.contains(partition)
+            else { continue }
+            add(.offset(group: group), to: partition)
         }
     }
+
+    private func add(_ write: Write, to partition: TopicPartition) {
+        let link = ClusterLink("probe-\(partition)", of: topic, in: scene, seed: 1)
+        probes.append(Probe(partition: partition, write: write, link: link))
+    }
+
+    /// Those that are checked.
+    var partitions: [TopicPartition] { probes.map(\.partition) }
 
     func start() {
         scene.onLoop { [weak self] in
@@ -64,8 +93,7 @@ final class AvailabilityCheck: @unchecked Sendable {
             let deadline = max(last(oldest), start).adding(milliseconds: limit)
             scene.judge.require(
                 scene.agenda.now < deadline,
-                "\(topic.histories[oldest].name) acknowledges nothing for \(limit) ms \(circumstance)"
-            )
+                "\(probes[oldest].partition) acknowledges nothing for \(limit) ms \(circumstance)")
             meanwhile()
             try scene.drive(
                 until: min(deadline, scene.agenda.now.adding(milliseconds: Self.interval)))
@@ -75,29 +103,49 @@ final class AvailabilityCheck: @unchecked Sendable {
     private func last(_ index: Int) -> MonotonicTime { probes[index].lastAcknowledgement }
 
     private func write(to index: Int) {
-        let (link, history) = (probes[index].link, topic.histories[index])
-        link.later(Self.interval...Self.interval) { [weak self] in self?.write(to: index) }
-        let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(Int32(index)))
-        guard let leader = scene.nodes.image?.partition(partition)?.leader.rawValue,
+        let probe = probes[index]
+        probe.link.later(Self.interval...Self.interval) { [weak self] in self?.write(to: index) }
+        guard let leader = scene.nodes.image?.partition(probe.partition)?.leader.rawValue,
             probes[index].busy.insert(leader).inserted
         else { return }
-        let mark = RecordMark(producer: Self.producer, number: probes[index].nextNumber)
         probes[index].nextNumber += 1
+        let done = { [weak self] (isAcknowledged: Bool) in
+            self?.probes[index].busy.remove(leader)
+            if isAcknowledged { self?.probes[index].lastAcknowledgement = probe.link.loop.now }
+        }
+        switch probe.write {
+        case .record(let history): produce(probe, history, at: leader, done)
+        case .offset(let group): commit(probe, group, at: leader, done)
+        }
+    }
+
+    private func produce(
+        _ probe: Probe, _ history: PartitionHistory, at leader: Int32,
+        _ done: @escaping (_ isAcknowledged: Bool) -> Void
+    ) {
+        let mark = RecordMark(producer: Self.producer, number: probe.nextNumber)
         let records = RecordBatchBuilder.batch(
             [(nil, mark.encoded(padding: 20))], at: scene.agenda.clock.wall())
-        var request = ProduceRequest(
-            records, to: topic.name, partitions: Int32(index)..<Int32(index) + 1)
+        let index = probe.partition.partition.rawValue
+        var request = ProduceRequest(records, to: topic.name, partitions: index..<index + 1)
         (request.acks, request.timeoutMs) = (-1, 1000)
-        let era = history.era
-        link.ask(leader, request, version: 12) { [weak self] result in
-            guard let self else { return }
-            probes[index].busy.remove(leader)
+        let (era, loop) = (history.era, probe.link.loop)
+        probe.link.ask(leader, request, version: 12) { result in
             guard let response = try? result.get().responses.first?.partitionResponses.first,
                 response.errorCode == 0
-            else { return }
-            history.acknowledge(
-                mark, count: 1, at: response.baseOffset, era: era, now: link.loop.now)
-            probes[index].lastAcknowledgement = link.loop.now
+            else { return done(false) }
+            history.acknowledge(mark, count: 1, at: response.baseOffset, era: era, now: loop.now)
+            done(true)
+        }
+    }
+
+    private func commit(
+        _ probe: Probe, _ group: String, at leader: Int32,
+        _ done: @escaping (_ isAcknowledged: Bool) -> Void
+    ) {
+        let request = OffsetCommitRequest(Int64(probe.nextNumber), of: topic, for: group)
+        probe.link.ask(leader, request, version: 8) { result in
+            done((try? result.get().topics.first?.partitions.first?.errorCode) == 0)
         }
     }
 }

@@ -72,12 +72,7 @@ final class ClusterCommitter: @unchecked Sendable {
     private func commit(_ coordinator: Int32) {
         sent += 1
         let offset = sent
-        var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
-        partition.committedOffset = offset
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        (topic.name, topic.partitions) = (link.topic.name, [partition])
-        var request = OffsetCommitRequest()
-        (request.groupId, request.topics) = (group, [topic])
+        let request = OffsetCommitRequest(offset, of: link.topic, for: group)
         let era = era
         link.ask(coordinator, request, version: 8) { [weak self] result in
             let answer = try? result.get().topics.first?.partitions.first?.errorCode
@@ -136,5 +131,17 @@ final class ClusterCommitter: @unchecked Sendable {
             coordinator = nil
         }
         goOnLater()
+    }
+}
+
+extension OffsetCommitRequest {
+    /// Commits an offset of the topic's first partition, for a group without members.
+    init(_ offset: Int64, of topic: ReplicatedTopic, for group: String) {
+        var partition = OffsetCommitRequestPartition()
+        partition.committedOffset = offset
+        var entry = OffsetCommitRequestTopic()
+        (entry.name, entry.partitions) = (topic.name, [partition])
+        self.init()
+        (groupId, topics) = (group, [entry])
     }
 }

@@ -5,6 +5,8 @@ package enum ClusterIncident: CaseIterable, Sendable {
     /// The node reaches no other, or is reached by none, or both.
     case isolation
     case fullDisk, failedDisk, hangingDisk
+    /// The node's clock jumps 30 days ahead, in a cluster that keeps records for a week.
+    case wrongClock
 
     // An operator recovers, and the cluster must become healthy.
     /// A node dies, and returns with an old copy of its disk.
@@ -14,7 +16,8 @@ package enum ClusterIncident: CaseIterable, Sendable {
     /// All nodes go down, and return at new addresses.
     case relocation
 
-    var isOfDisk: Bool { self == .fullDisk || self == .failedDisk || self == .hangingDisk }
+    /// Whether the node is started again while it is still broken.
+    var restartsNode: Bool { [.fullDisk, .failedDisk, .hangingDisk, .wrongClock].contains(self) }
 
     /// Milliseconds within which every partition acknowledges again while the node is broken.
     var longestPause: Int64 { self == .fullDisk || self == .failedDisk ? 2000 : 15_000 }

@@ -22,7 +22,7 @@ extension ClusterSeed {
         let availability = AvailabilityCheck(topic, in: scene)
         availability.start()
         defer { availability.stop() }
-        try waitUntilHealthy()
+        try waitUntilHealthy(availability.partitions)
         try availability.require(pausesBelow: Self.healing, "while all is well")
         scene.trace?(.info, "incident: \(incident), node \(victim.id)")
         switch incident {
@@ -31,21 +31,22 @@ extension ClusterSeed {
         default: try breakVictim(availability)
         }
         try repairMachines()
-        try waitUntilHealthy()
+        try waitUntilHealthy(availability.partitions)
         try availability.require(pausesBelow: Self.healing, "after \(incident)")
     }
 
     private func breakVictim(_ availability: AvailabilityCheck) throws(Violation) {
         inflict(incident, on: victim)
         // Mostly short, to keep runs cheap. A long one shows a node that rejoins while it is still broken.
-        let duration = Int64(1000 + incidentRandom.below(incidentRandom.chance(6) ? 20_000 : 2000))
+        let isLong = incidentRandom.chance(6) || incident == .wrongClock
+        let duration = Int64(1000 + incidentRandom.below(isLong ? 20_000 : 2000))
         try availability.require(
             pausesBelow: incident.longestPause, for: duration,
             "with \(incident) on node \(victim.id)"
         ) {
             if incident == .pause { victim.prolongPause() }
-            // A supervisor restarts a process that has given up.
-            if incident.isOfDisk, victim.isDown, incidentRandom.chance(10) { victim.start() }
+            // A supervisor restarts a process that has ended.
+            if incident.restartsNode, victim.isDown, incidentRandom.chance(10) { victim.start() }
         }
     }
 
@@ -61,6 +62,10 @@ extension ClusterSeed {
         case .fullDisk: node.trouble(spare: 0, slowSyncs: nil)
         case .failedDisk: node.failDisk()
         case .hangingDisk: node.hangDisk()
+        case .wrongClock:
+            node.setClock(aheadBy: 30 * Self.day)
+            // A new process has not compared its clock with the others yet.
+            if incidentRandom.chance(2) { node.kill() }
         case .relocation:
             switch incidentRandom.below(3) {
             case 0: losePower(scene.nodes)
@@ -75,6 +80,9 @@ extension ClusterSeed {
     /// committed, and no election in which it voted is still open. The restore therefore excuses nothing.
     private func restoreVictim() throws(Violation) {
         let others = scene.nodes.filter { $0 !== victim }
+        if let backup {
+            committedBatches.noteRestore(of: victim.id, from: backup, among: scene.nodes)
+        }
         inflict(incident, on: victim)
         if let backup { victim.restore(backup) }
         for node in others { node.start() }
@@ -92,21 +100,22 @@ extension ClusterSeed {
         try scene.relocate(leavesSilence: incidentRandom.chance(2))
     }
 
-    /// Until all nodes know that every partition of the topic has a leader and three replicas in sync.
-    private func waitUntilHealthy() throws(Violation) {
+    /// Until all nodes know that each of the partitions has a leader, and all its replicas in sync.
+    private func waitUntilHealthy(_ partitions: [TopicPartition]) throws(Violation) {
         try scene.eventually(within: Self.healing) {
             for node in scene.nodes {
-                guard node.isUp, let partitions = node.image?.topic(named: topic.name)?.partitions
-                else { return "node \(node.id) is up and knows the topic" }
-                for partition in partitions
-                where partition.isr.count < partition.replicas.count
-                    || partition.leader.rawValue < 0
-                {
-                    return "node \(node.id) knows \(topic.name)-\(partition.index) as healthy: "
-                        + "leader \(partition.leader), in sync \(partition.isr)"
+                for id in partitions {
+                    guard node.isUp, let partition = node.image?.partition(id) else {
+                        return "node \(node.id) is up and knows \(id)"
+                    }
+                    if partition.isr.count < partition.replicas.count || partition.leader == .none {
+                        return "node \(node.id) knows \(id) as healthy: "
+                            + "leader \(partition.leader), in sync \(partition.isr)"
+                    }
                 }
             }
-            return nil
+            // A voter that has not found the quorum's leader again would be a second broken node.
+            return scene.nodes.agree ? nil : "all nodes have the same metadata"
         }
     }
 }

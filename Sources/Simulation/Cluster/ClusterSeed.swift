@@ -34,6 +34,7 @@ package final class ClusterSeed: NodesSeed {
 
     private static let nodeCount = 3
     static let offsetsPartitions = 2
+    static let day: Int64 = 86_400_000
     /// Milliseconds within which everyone has to get on when nothing goes wrong any more.
     static let healing: Int64 = 30_000
 
@@ -44,6 +45,12 @@ package final class ClusterSeed: NodesSeed {
         seed: UInt64, sabotage: Sabotage = .none, incident: ClusterIncident? = nil,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
+        incidentRandom = SeededRandom(seed: ~seed)
+        let drawn = ClusterIncident.allCases[incidentRandom.below(ClusterIncident.allCases.count)]
+        self.incident = incident ?? drawn
+        let retention =
+            self.incident == .wrongClock
+            ? ["log.retention.ms=\(7 * Self.day)", "log.retention.check.interval.ms=1000"] : []
         var random = SeededRandom(seed: seed)
         let lag = [1000, 5000, 30_000][random.below(3)]
         let session = [1000, 3000, 9000][random.below(3)]
@@ -54,7 +61,7 @@ package final class ClusterSeed: NodesSeed {
                 "broker.heartbeat.interval.ms=\(session / 4)",
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
                 "default.replication.factor=\(Self.nodeCount)", "min.insync.replicas=2",
-            ], sabotage: sabotage, trace: trace)
+            ] + retention, sabotage: sabotage, trace: trace)
         let topic = ReplicatedTopic(
             "topic", partitions: 1 + random.below(4), isFlushed: random.chance(3),
             judge: scene.judge)
@@ -85,9 +92,6 @@ package final class ClusterSeed: NodesSeed {
             duration: Int64(10_000 + random.below(30_000)), &random)
         self.random = random
         committedBatches = CommittedBatchCheck(topic, in: scene)
-        incidentRandom = SeededRandom(seed: ~seed)
-        let drawn = ClusterIncident.allCases[incidentRandom.below(ClusterIncident.allCases.count)]
-        self.incident = incident ?? drawn
         victim = scene.nodes[incidentRandom.below(Self.nodeCount)]
     }
 

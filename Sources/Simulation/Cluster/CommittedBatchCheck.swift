@@ -6,7 +6,8 @@ internal import ApusPrimitives
 /// a consumer has read it. It may go only if:
 /// - another segment on that disk has it, such as a tail that was set aside;
 /// - a loss of power damaged the log before it;
-/// - a reassignment took the replica from the node, and the whole directory goes.
+/// - a reassignment took the replica from the node, and the whole directory goes;
+/// - a backup brought it back after every replica had lost it. `PartitionHistory` judges that loss.
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
 final class CommittedBatchCheck: @unchecked Sendable {
@@ -15,6 +16,8 @@ final class CommittedBatchCheck: @unchecked Sendable {
     private let nodeIDs: [Int]
     /// By partition, the nodes that a reassignment has left out.
     private var unassigned: [Set<Int>]
+    /// By node, the batches of its backup that the cluster no longer had.
+    private var revived: [Int: [Set<StoredLog.Batch>]] = [:]
 
     /// The nodes must not have started yet.
     init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
@@ -28,6 +31,15 @@ final class CommittedBatchCheck: @unchecked Sendable {
     /// An operator asks that only these nodes keep the partition.
     func noteReassignment(of partition: Int, to replicas: [Int32]) {
         unassigned[partition].formUnion(nodeIDs.filter { !replicas.contains(Int32($0)) })
+    }
+
+    /// Call this before a node is restored, and before any fault that comes with the restore.
+    func noteRestore(of node: Int, from backup: DiskState, among nodes: [SimulatedNode]) {
+        revived[node] = topic.histories.map { history in
+            let directory = "/data/\(history.name)"
+            let present = nodes.flatMap { StoredLog(directory, on: $0.content).batches }
+            return Set(StoredLog(directory, on: backup).batches).subtracting(present)
+        }
     }
 
     /// Whether the server has renamed the file, or its directory, in order to delete it.
@@ -56,6 +68,7 @@ final class CommittedBatchCheck: @unchecked Sendable {
             isFile ? [discard.path] : disk.paths.filter { $0.hasPrefix(discard.path + "/") }
         var lost = affected.flatMap { batches(in: $0, from: discard.position, on: disk) }
             .filter(topic.committed[index].contains)
+        if let revived = revived[node]?[index] { lost.removeAll(where: revived.contains) }
         if lost.isEmpty { return }
         if discard.path.hasPrefix(directory + "/") {
             let undamaged = StoredLog(directory, on: disk).batches
