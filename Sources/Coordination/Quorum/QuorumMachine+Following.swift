@@ -45,7 +45,9 @@ extension QuorumMachine {
         let isAlone = isVoter && voters.count == 1
         guard !isAlone, links.isReady(PeerLinks.anyController) else { return }
         let request = QuorumRequest.fetch(nextFetch)
-        let deadline = now.adding(milliseconds: settings.requestTimeout)
+        var timeout = settings.requestTimeout
+        if case .follower = role { timeout = min(timeout, settings.detourTimeout) }
+        let deadline = now.adding(milliseconds: timeout)
         let id = links.begin(request, to: PeerLinks.anyController, until: deadline)
         emit(.send(id, to: .anyController, request))
     }

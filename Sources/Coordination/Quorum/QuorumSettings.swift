@@ -46,6 +46,9 @@ package struct QuorumSettings: Sendable {
     package var fetchMaxWait: Int32 {
         Int32(clamping: min(500, fetchTimeout / 2, requestTimeout / 2))
     }
+    /// How long a follower whose Fetch failed waits for another controller before it tries its leader again.
+    /// That controller may be silent, and the leader must hear from the follower within `fetchTimeout`.
+    var detourTimeout: Int64 { Int64(fetchMaxWait) + fetchTimeout / 8 }
     /// A majority of the voters must fetch from the leader within so long.
     var quorumTimeout: Int64 { fetchTimeout + fetchTimeout / 2 }
     /// A leader makes itself known this often to a voter that does not fetch.

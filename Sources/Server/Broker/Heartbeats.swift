@@ -22,6 +22,7 @@ final class Heartbeats: @unchecked Sendable {
     private let offline: @Sendable () -> [UUID128]
     private let log: any LogSink
     private var isEnded = false
+    private var awaitsResponse = false
     /// The controller knows another process, or none, as this broker.
     private var isStale = false
     /// The broker cannot follow the metadata, so it asks to be fenced. On the quorum's loop.
@@ -46,9 +47,15 @@ final class Heartbeats: @unchecked Sendable {
     private func scheduleNext() {
         if isEnded { return }
         _ = loop.schedule(at: loop.now.adding(milliseconds: interval)) { [weak self] in
-            self?.beat()
+            if self?.hearsNothing == false { self?.beat() }
             self?.scheduleNext()
         }
+    }
+
+    /// Neither the last heartbeat nor the quorum's Fetch got a response. If this broker can still send, more
+    /// heartbeats would prolong its session, and its partitions would wait for it that much longer.
+    private var hearsNothing: Bool {
+        awaitsResponse && !member.quorum.machine.hasLeader(at: loop.now)
     }
 
     /// Sends a heartbeat now. On the quorum's loop.
@@ -56,8 +63,10 @@ final class Heartbeats: @unchecked Sendable {
         let known = member.feed.image.broker(node)
         let isWellKnown = known?.epoch == epoch && known?.isFenced == false && !wantsFence
         if isEnded || member.controller.isActive && isWellKnown && offline().isEmpty { return }
+        awaitsResponse = true
         member.channel.ask(request) { [self] result in
             loop.execute { [self] in
+                awaitsResponse = false
                 if case .success(let response) = result { note(response) }
             }
         }
