@@ -1,0 +1,56 @@
+import ApusCoordination
+import ApusPrimitives
+import ApusWireProtocol
+import Testing
+
+@testable import ApusSimulation
+
+@Suite("A former leader's uncommitted records in an election that compares logs")
+struct StaleLeaderLogTests {
+    /// Broker 4 is down, with an uncommitted record of epoch 1. In epoch 2, broker 5 has committed two
+    /// records of epoch 0 that 4 lacks. nil if one of the links that this cuts leads to the active controller.
+    private func diverged(seed: UInt64) throws -> ClusterField? {
+        let field = try ClusterField(
+            of: 5, seed: seed, settings: [("acknowledge.after.flush", "true")],
+            overrides: [
+                "replica.lag.time.max.ms=30000",
+                "replica.high.watermark.checkpoint.interval.ms=500",
+            ])
+        try field.insist(field.records(0..<1))
+        for other in [3, 5].map(field.node) {
+            field.scene.fabric.close(from: other.host, to: field.node(4).host)
+        }
+        _ = try field.produce(field.records(1..<3), to: 3, timeout: 300)
+        field.node(3).kill()
+        try field.leader(after: 3)
+        try field.scene.pass(milliseconds: 1000)
+        guard try field.partition().isr.map(\.rawValue) == [4, 5],
+            try field.produce(field.records(9..<10), to: 4, acks: 1)?.code == .noError
+        else { return nil }
+        field.node(4).kill()
+        #expect(try field.leader(after: 4) == 5)
+        field.scene.fabric.openAll()
+        try field.start([3])
+        try field.requireRecords(0..<3)
+        return field
+    }
+
+    @Test("if they win against committed records of an earlier epoch, those are set aside")
+    func olderRecordsCommittedLater() throws {
+        var found: ClusterField?
+        for seed in 1...30 as ClosedRange<UInt64> where found == nil {
+            found = try diverged(seed: seed)
+        }
+        let field = try #require(found)
+        try field.scene.pass(milliseconds: 1000)
+        let log = "/data/\(ClusterField.partition)"
+        let committed = StoredLog(log, on: field.node(5).content).batches
+        for id in field.replicas { field.node(id).losePower(.everything) }
+        try field.start(field.replicas)
+        try field.requireEqualReplicas()
+        let disk = field.node(5).content
+        let kept = disk.paths.filter { $0.hasPrefix(log) && $0.hasSuffix(".log") }
+            .flatMap { StoredLog.Batch.all(in: Bytes(disk.content($0) ?? [])) }
+        #expect(committed.count == 2 && Set(kept).isSuperset(of: committed))
+    }
+}
