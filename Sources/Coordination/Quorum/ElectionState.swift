@@ -73,6 +73,13 @@ extension ElectionState {
         return String(id)
     }
 
+    /// Whether a cluster's id can stand in the file without being misread. An id may be any text.
+    package static func canHold(_ clusterID: String) -> Bool {
+        let names = words(of: initial.text) + ["clusterId", "replica"]
+        return words(of: clusterID) == [clusterID[...]] && !names.contains(clusterID[...])
+            && clusterID.utf8.allSatisfy { (0x21...0x7e).contains($0) && $0 != 0x5c }
+    }
+
     /// Whose file it is, where Apus has written it: node and directory id.
     package static func replica(in text: String) -> QuorumReplica? {
         let parts = (try? value("replica", in: words(of: text)))?.split(separator: "/") ?? []

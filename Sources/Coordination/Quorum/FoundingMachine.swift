@@ -61,6 +61,7 @@ package struct FoundingMachine: Sendable {
 
     private let own: FoundingCandidate
     private let controllers: [NamedController]
+    private let clusterID: String?
     private let random: any RandomSource
     private let start: MonotonicTime
 
@@ -91,13 +92,15 @@ package struct FoundingMachine: Sendable {
     /// - Parameters:
     ///   - controllers: the others; this one may be among them under an address that is not known as its own.
     ///   - isNamed: whether the settings name this node, as far as they tell.
+    ///   - clusterID: the id of a cluster that this controller founds; nil for a random one.
     package init(
         _ own: FoundingCandidate, among controllers: [NamedController], isNamed: Bool,
-        random: any RandomSource, at time: MonotonicTime
+        clusterID: String? = nil, random: any RandomSource, at time: MonotonicTime
     ) {
         self.own = own
         self.controllers = controllers
         self.isNamed = isNamed
+        self.clusterID = clusterID
         self.random = random
         start = time
         nextRound = time
@@ -168,7 +171,7 @@ extension FoundingMachine {
         if isComplete, others.allSatisfy({ own.voter.id < $0.id }) {
             if completeAnswers == answers {
                 let voters = VoterSet([own.voter] + others)
-                let id = UUID128.random(random).description
+                let id = clusterID ?? UUID128.random(random).description
                 return decide(.found(clusterID: id, voters), into: &effects)
             }
             completeAnswers = answers

@@ -51,7 +51,7 @@ struct MetaProperties: Sendable, Equatable {
 
     var text: String {
         """
-        #\(clusterID.isEmpty ? "" : "\ncluster.id=" + clusterID)
+        #\(clusterID.isEmpty ? "" : "\ncluster.id=" + ClusterID.escaped(clusterID))
         directory.id=\(directoryID)
         node.id=\(nodeID)
         version=1

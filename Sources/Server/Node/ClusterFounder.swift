@@ -24,7 +24,8 @@ final class ClusterFounder: @unchecked Sendable {
     private let decided = Mutex<FoundingMachine.Decision?>(nil)
 
     init(
-        _ own: FoundingCandidate, _ quorum: QuorumConfiguration, network: PeerNetwork, world: World
+        _ own: FoundingCandidate, _ quorum: QuorumConfiguration, clusterID: String?,
+        network: PeerNetwork, world: World
     ) {
         self.world = world
         loop = network.loops[0]
@@ -34,8 +35,8 @@ final class ClusterFounder: @unchecked Sendable {
             PeerLink(to: $0.endpoint, network: network, clientID: "apus-quorum")
         }
         machine = FoundingMachine(
-            own, among: others.map(\.controller), isNamed: quorum.isNamed, random: world.random,
-            at: loop.now)
+            own, among: others.map(\.controller), isNamed: quorum.isNamed, clusterID: clusterID,
+            random: world.random, at: loop.now)
     }
 
     /// From any thread, once `start` has called back.

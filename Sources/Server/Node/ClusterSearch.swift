@@ -114,6 +114,16 @@ struct ClusterSearch {
             configuration: MetadataLog.configuration)
     }
 
+    /// Refuses to join a cluster other than the one that this node was told to expect.
+    private func checkExpected(_ clusterID: String) throws {
+        guard let expected = configuration.initialClusterID,
+            !expected.utf8.elementsEqual(clusterID.utf8)
+        else { return }
+        throw StartError.meta(
+            "the controllers belong to cluster \(clusterID.printable), but CLUSTER_ID is "
+                + "\(expected.printable): give all nodes the same CLUSTER_ID")
+    }
+
     private func write(_ voters: VoterSet, of clusterID: String) throws {
         let log = "\(home)/\(MetadataLog.partition)"
         try world.files.createDirectoryDurably(log)
@@ -138,11 +148,13 @@ extension ClusterSearch {
         }
         switch try decision(of: QuorumReplica(id: meta.nodeID, directoryID: meta.directoryID)) {
         case .found(let clusterID, let voters):
+            try checkExpected(clusterID)
             let names = voters.voters.map { "\($0.id)" }.joined(separator: ", ")
             world.log(.info, "new cluster \(clusterID) of the controllers \(names)")
             try write(voters, of: clusterID)
             return clusterID
         case .follow(let clusterID):
+            try checkExpected(clusterID)
             world.log(
                 .info,
                 "this controller joins cluster \(clusterID), where it has no vote until it is added"
@@ -165,7 +177,8 @@ extension ClusterSearch {
                 kraftVersions: 0...1),
             process: .random(world.random), controllers: configuration.quorum.controllerNames)
         let founder = ClusterFounder(
-            candidate, configuration.quorum, network: security.controllers(over: own), world: world)
+            candidate, configuration.quorum, clusterID: configuration.initialClusterID,
+            network: security.controllers(over: own), world: world)
         let handler = Route(FindClusterHandler { founder.answer($0, $1) })
         let nothing = MetadataImage(clusterID: "")
         let router = ControllerRoutes.router(
@@ -212,6 +225,7 @@ extension ClusterSearch {
         }
         let isDone = own.wait { done in loop.execute { ask(0, done) } }
         guard isDone, let clusterID = found.withLock({ $0 }) else { throw StartError.cutShort }
+        try checkExpected(clusterID)
         world.log(.info, "this broker joins cluster \(clusterID)")
         return clusterID
     }

@@ -374,8 +374,9 @@ extension MetadataLog {
         _ files: any FileSystem
     ) throws(FileError) {
         // Kafka's form, with whose it is in front: it helps where meta.properties is damaged.
+        let cluster = ElectionState.canHold(clusterID) ? #""clusterId":"\#(clusterID)","# : ""
         let text =
-            #"{"clusterId":"\#(clusterID)","replica":"\#(replica.id)/\#(replica.directoryID)","#
+            #"{\#(cluster)"replica":"\#(replica.id)/\#(replica.directoryID)","#
             + state.text.dropFirst()
         try files.replaceDurably(
             "\(directory)/\(electionFile)", with: Bytes(text), directory: directory)

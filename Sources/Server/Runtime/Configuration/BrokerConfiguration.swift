@@ -16,6 +16,9 @@ package struct BrokerConfiguration: Sendable {
     package let nodeID: BrokerID
     package let roles: Set<ProcessRole>
     package let quorum: QuorumConfiguration
+    /// The id of the cluster that this node may found or join while its directories are empty; nil
+    /// for any. Used only at the start.
+    var initialClusterID: String?
     package let rack: String?
     /// At least one; no two alike.
     package let logDirectories: [String]

@@ -30,10 +30,13 @@ struct FormatOptions {
         switch argument {
         case "--format":
             clusterID = rest.popFirst()
-            if clusterID.flatMap({ UUID128($0) }) == nil {
+            // The next option, or the settings file, means that the id was left out.
+            let id = clusterID ?? ""
+            let isOther = id.hasPrefix("-") && UUID128(id) == nil || id.hasSuffix(".properties")
+            if isOther || !ClusterID.isValid(id) {
                 problems.append(
-                    "--format needs the cluster's id after it: 22 letters, digits, - and _, the"
-                        + " same for every node, such as \(UUID128.random(PosixRandom()))")
+                    "--format needs the cluster's id after it: the same text for every node, such as"
+                        + " \(UUID128.random(PosixRandom()))")
             }
         case Self.standalone, Self.none: choices.append((argument, ""))
         case Self.listed: choices.append((argument, rest.popFirst() ?? ""))
