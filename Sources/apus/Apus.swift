@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusSecurity
 internal import Glibc
 
 /// The command's entry: `apus COMMAND …`, as `kafka-*.sh` are to Kafka, for people and scripts.
@@ -19,7 +20,9 @@ enum Apus {
         // Others have nothing to put in order when a signal comes.
         let stop = ConsumeCommand.joinsGroup(arguments) ? StopRequest.bySignal() : StopRequest()
         Task.detached {
-            exit(await run(arguments, .ofProcess(stop)).number)
+            var shell = Shell.ofProcess(stop)
+            shell.javaOptions = JavaOptions(PosixProcess.variable(JavaOptions.variable) ?? "")
+            exit(await run(arguments, shell).number)
         }
         // An asynchronous entry would leave this thread open to the signals that are waited for.
         while true { WakeUp().sleep() }
@@ -56,6 +59,9 @@ enum Apus {
         if let (word, command) = commands.first(where: { $0.word == word }) {
             return finish(
                 await ClusterRun(name: "apus \(word)", shell: shell).run(command, rest), shell)
+        }
+        if let word, let code = await KafkaScripts.run(word, rest, shell) {
+            return finish(code, shell)
         }
         return runLocally(arguments, shell)
     }

@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSecurity
 
 /// A properties file with a client's settings: that of `--command-config`, or the profile.
 struct ClientFile {
@@ -8,11 +9,13 @@ struct ClientFile {
     private var settings: [String: String] = [:]
     private let path: String
     private let files: any FileSystem
+    private let javaOptions: JavaOptions
 
     /// - Parameter path: nil for no settings.
     init(_ path: String?, _ shell: Shell) throws(UsageError) {
         self.path = path ?? ""
         files = shell.files
+        javaOptions = shell.javaOptions
         guard let path else { return }
         let (properties, problems) = PropertiesFile.parse(try shell.text(ofFile: path), name: path)
         if let problem = problems.first { throw UsageError(reason: problem) }
@@ -61,7 +64,7 @@ struct ClientFile {
         -> ClusterConfiguration
     {
         var configuration = ClusterConfiguration(servers: servers)
-        do { try configuration.apply(settings, files: files) } catch {
+        do { try configuration.apply(settingsWithLogin(), files: files) } catch {
             throw UsageError(reason: "\(path): \(error)")
         }
         if let timeout {
@@ -70,6 +73,21 @@ struct ClientFile {
             configuration.patienceMilliseconds = min(timeout, configuration.patienceMilliseconds)
         }
         return configuration
+    }
+
+    /// Adds the section `KafkaClient` of the JAAS file in `KAFKA_OPTS`, if SASL has no other login.
+    private func settingsWithLogin() throws -> [String: String] {
+        guard settings["security.protocol"]?.uppercased().hasPrefix("SASL") == true,
+            let mechanism = settings["sasl.mechanism"] ?? settings["sasl.mechanisms"],
+            ["sasl.jaas.config", "sasl.username"].allSatisfy({ settings[$0, default: ""].isEmpty }),
+            let file = try LoginFile(namedIn: javaOptions, files)
+        else { return settings }
+        if let module = try file.module(for: mechanism, in: "KafkaClient") {
+            return settings.merging(["sasl.jaas.config": module]) { $1 }
+        }
+        // A token needs no module.
+        if mechanism.uppercased() == "OAUTHBEARER" { return settings }
+        throw LoginRefused("\(file.path) has no login for \(mechanism) in a section KafkaClient")
     }
 }
 

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusSecurity
 
 /// What a command gets from outside. Used by one thread.
 struct Shell {
@@ -10,6 +11,8 @@ struct Shell {
     let workingDirectory: String
     /// What the environment says of where the cluster is.
     var bootstrapServers: String?
+    /// `KAFKA_OPTS`, which may name a JAAS file.
+    var javaOptions = JavaOptions("")
     /// Whether whatever goes on for long is to come to its end.
     var stop = StopRequest()
     /// Where the user's client settings are. The file need not exist.

@@ -1,0 +1,23 @@
+/// The system properties (`-Dname=value`) among the Java options in `KAFKA_OPTS`.
+package struct JavaOptions: Sendable {
+    package static let variable = "KAFKA_OPTS"
+
+    private(set) var properties: [String: String] = [:]
+
+    /// Splits at white space, as Kafka's scripts do. Of two values of a property the later counts.
+    package init(_ text: String) {
+        for word in text.split(whereSeparator: \.isWhitespace) where word.hasPrefix("-D") {
+            let name = word.dropFirst(2).prefix { $0 != "=" }
+            properties[String(name)] = String(word[name.endIndex...].dropFirst())
+        }
+    }
+
+    /// The path of the JAAS file, if one is named.
+    package var loginFile: String? {
+        // Java also takes a second equals sign, and a file URL.
+        guard let path = properties["java.security.auth.login.config"]?.trimmingPrefix("="),
+            !path.isEmpty
+        else { return nil }
+        return String(path.trimmingPrefix("file://").trimmingPrefix("file:"))
+    }
+}

@@ -1,0 +1,89 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+/// Stand-ins for the scripts of Kafka that health checks and setup steps call: `apus kafka-topics.sh …`.
+///
+/// Like the originals they wait for a broker that is starting, print what scripts search for, and exit
+/// with 1 after any failure.
+enum KafkaScripts {
+    /// Returns nil if `word` is not one of the scripts.
+    static func run(_ word: String, _ arguments: ArraySlice<String>, _ shell: Shell) async
+        -> ExitCode?
+    {
+        let command: any ClusterCommand.Type
+        var arguments = arguments
+        switch word {
+        case "kafka-topics.sh": command = TopicsScript.self
+        case "kafka-broker-api-versions.sh": command = APIVersionsScript.self
+        case "kafka-cluster.sh":
+            command = ClusterScript.self
+            // This script has other names for --command-config.
+            arguments = arguments.flatMap { argument -> [String] in
+                let (name, value) = Option.split(argument)
+                guard name == "--config" || name == "-c" else { return [argument] }
+                return ["--command-config", value].compactMap { $0 }
+            }[...]
+        default: return nil
+        }
+        let code = await ClusterRun(name: word, shell: shell).run(command, arguments)
+        return code == .success ? .success : .failed
+    }
+}
+
+/// `kafka-broker-api-versions.sh`.
+struct APIVersionsScript: ClusterCommand {
+    static let help = """
+        usage: kafka-broker-api-versions.sh --bootstrap-server HOST:PORT
+
+        Prints the API versions of each broker. It fails if no broker responds.
+
+        """
+
+    static let options: [Option] = []
+
+    init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        try await session.waitForCluster()
+        let brokers = try await session.cluster.describe(topics: [], by: session.deadline).brokers
+        let (apis, failures) = try await session.admin.supportedAPIs()
+        for broker in brokers {
+            let lines = apis.filter { $0.broker == broker.id }.map { api in
+                let range = api.oldest == api.newest ? "" : "\(api.oldest) to "
+                return "\t\(api.name)(\(api.key)): \(range)\(api.newest)"
+            }
+            if lines.isEmpty { continue }
+            let name =
+                "\(broker.address) (id: \(broker.id) rack: \(broker.rack ?? "null") isFenced: false)"
+            session.output.write("\(name.printable) -> (\n\(lines.joined(separator: ",\n"))\n)\n")
+        }
+        // One broker's health check must not fail because another broker is down.
+        for failure in failures { _ = session.say(failure) }
+        return apis.isEmpty ? .failed : .success
+    }
+}
+
+/// `kafka-cluster.sh cluster-id`.
+struct ClusterScript: ClusterCommand {
+    static let help = """
+        usage: kafka-cluster.sh cluster-id --bootstrap-server HOST:PORT
+
+        Prints the cluster's id. For anything else, use apus broker.
+
+        """
+
+    static let options: [Option] = []
+
+    init(_ options: Options) throws(UsageError) {
+        guard options.operands == ["cluster-id"] else {
+            throw UsageError(reason: "only cluster-id is supported; for the rest, use apus broker")
+        }
+    }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        try await session.waitForCluster()
+        let id = try await session.cluster.describe(topics: [], by: session.deadline).clusterID
+        session.output.write("Cluster ID: \(id.text.printable)\n")
+        return .success
+    }
+}

@@ -1,0 +1,57 @@
+import ApusBrokerHarness
+import ApusPrimitives
+import Testing
+
+@testable import apus
+
+@Suite("Stand-ins for Kafka's scripts")
+struct KafkaScriptTests {
+    @Test("kafka-topics.sh creates, lists, describes, alters and deletes")
+    func topics() async throws {
+        let desk = try Desk()
+        let create = "kafka-topics.sh --create --topic a.b --partitions 2 --replication-factor 1"
+        #expect(await desk("\(create) --config retention.ms=5") == ["Created topic a.b."])
+        #expect(await desk("\(create) --if-not-exists") == [])
+        #expect(await desk.run(create).code == .failed)
+        await desk("kafka-topics.sh --topic a-b --create")
+        #expect(await desk("kafka-topics.sh --list") == ["a-b", "a.b"])
+        await desk("kafka-topics.sh --alter --topic a.b --partitions 3")
+        let lines = await desk("kafka-topics.sh --describe --topic a.b")
+        try #require(lines.count == 4)
+        #expect(lines[0].contains("\tPartitionCount: 3\tReplicationFactor: 1\tConfigs: "))
+        #expect(lines[0].contains("retention.ms=5"))
+        #expect(lines[1] == "\tTopic: a.b\tPartition: 0\tLeader: 1\tReplicas: 1\tIsr: 1")
+        #expect(await desk("kafka-topics.sh --describe --under-replicated-partitions") == [])
+        await desk("kafka-topics.sh --delete --topic a.b,other")
+        #expect(await desk("kafka-topics.sh --list --exclude-internal") == ["a-b"])
+        #expect(await desk.run("kafka-topics.sh --describe --topic a.b").code == .failed)
+        await desk("kafka-topics.sh --delete --topic a.b --if-exists")
+    }
+
+    @Test("health checks print what Kafka's scripts print")
+    func healthChecks() async throws {
+        let desk = try Desk()
+        let versions = await desk("kafka-broker-api-versions.sh")
+        #expect(versions.first == "\(desk.broker.address) (id: 1 rack: null isFenced: false) -> (")
+        #expect(versions.contains { $0.hasPrefix("\tApiVersions(18): 0 to ") })
+        let id = try #require(await desk("cluster").first?.split(separator: " ")[1])
+        let file = try desk.file(.plain, [])
+        #expect(await desk("kafka-cluster.sh cluster-id --config \(file)") == ["Cluster ID: \(id)"])
+    }
+
+    @Test(
+        "other forms fail with 1 before they connect",
+        arguments: [
+            ("kafka-topics.sh --list --delete", "exactly one of"),
+            ("kafka-topics.sh --delete", "needs --topic"),
+            ("kafka-topics.sh --delete --topic a.*", "patterns are not supported"),
+            ("kafka-topics.sh --alter --topic a --config x=y", "cannot be combined"),
+            ("kafka-cluster.sh unregister", "use apus broker"),
+        ])
+    func unsupported(line: String, reason: String) async {
+        let shell = Shell.inMemory("/")
+        let outcome = Outcome(await Apus.run(line.split(separator: " ").map(String.init), shell), shell)
+        #expect(outcome.code == .failed)
+        #expect(outcome.errors.contains(reason))
+    }
+}
