@@ -1,10 +1,11 @@
 FROM debian:bookworm-slim
-COPY apus.deb /tmp/
-RUN apt-get update && apt-get install -y --no-install-recommends /tmp/apus.deb libssl3 && \
-    rm -rf /tmp/apus.deb /var/lib/apt/lists/*
-COPY run health /etc/kafka/docker/
-RUN install -d -o apus -g apus /var/lib/kafka/data /mnt/shared/config
-USER apus
+COPY apus.deb setup run health kafka-script /tmp/image/
+# Health checks that were written for apache/kafka often call nc.
+RUN apt-get update && \
+    apt-get install -y --no-install-recommends /tmp/image/apus.deb libssl3 netcat-openbsd && \
+    sh /tmp/image/setup && rm -rf /tmp/image /var/lib/apt/lists/*
+ENV PATH=$PATH:/opt/kafka/bin
+USER 1000
 EXPOSE 9092
 VOLUME /var/lib/kafka/data
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s CMD ["/etc/kafka/docker/health"]

@@ -18,9 +18,13 @@ package enum NodeProcess {
         hideSecrets()
         let clock = PosixClock()
         let started = clock.monotonic()
-        switch DaemonCommandLine(daemon).parse(Array(arguments.dropFirst())) {
+        let container = arguments.dropFirst().first == Container.option ? Container() : nil
+        let result =
+            container?.parse(Array(arguments.dropFirst(2)), by: DaemonCommandLine(daemon))
+            ?? DaemonCommandLine(daemon).parse(Array(arguments.dropFirst()))
+        switch result {
         case .run(let configuration, let warnings):
-            return serve(daemon, configuration, warnings, since: started)
+            return serve(daemon, configuration, warnings, in: container, since: started)
         case .format(let format): return run(format, daemon)
         case .recover(let recovery): return run(recovery, daemon)
         case .print(let text):
@@ -48,7 +52,7 @@ package enum NodeProcess {
 
     private static func serve(
         _ daemon: DaemonCommandLine.Daemon, _ configuration: BrokerConfiguration,
-        _ warnings: [String], since started: MonotonicTime
+        _ warnings: [String], in container: Container?, since started: MonotonicTime
     ) -> Int32 {
         let signals = StopSignals()
         let world = World.posix(log: StandardErrorLog(minimum: .info))
@@ -65,6 +69,7 @@ package enum NodeProcess {
                 if !isStarted.load(ordering: .acquiring) { _exit(1) }
                 stop.wake()
             }.detach()
+            let configuration = try container?.prepare(configuration, world) ?? configuration
             let node = try start(configuration, world) { reason in
                 if !isStarted.load(ordering: .acquiring) {
                     PosixProcess.write("\(daemon): \(reason)\n", to: .error)
@@ -77,9 +82,10 @@ package enum NodeProcess {
             isStarted.store(true, ordering: .releasing)
             let elapsed = world.clock.monotonic().milliseconds(since: started)
             let addresses = node.listeners.map(\.description).joined(separator: ",")
-            PosixProcess.write(
-                "ready \(addresses) node.id=\(node.nodeID) cluster.id=\(node.clusterID) "
-                    + "in \(elapsed) ms\n", to: .output)
+            let ready =
+                "ready \(addresses) node.id=\(node.nodeID) cluster.id=\(node.clusterID.printable) "
+                + "in \(elapsed) ms\n"
+            PosixProcess.write(container?.announce(ready, world) ?? ready, to: .output)
             world.log(
                 .info,
                 "\(daemon) \(Release.version) listens on \(addresses), with its data in "

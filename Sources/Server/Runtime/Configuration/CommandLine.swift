@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusSecurity
 
 /// What the arguments of a daemon come to.
 package enum CommandLineResult: Sendable {
@@ -34,6 +35,10 @@ package struct DaemonCommandLine: Sendable {
     let files: any FileSystem
     /// What clients are told to connect to where a listener names no host.
     let hostName: String
+    /// `KAFKA_OPTS`, which may name a JAAS file.
+    var javaOptions = JavaOptions("")
+    /// The container whose variables are settings, if the daemon is an image's entry point.
+    var container: ContainerSettings?
 
     package init(_ daemon: Daemon, files: any FileSystem, hostName: String) {
         self.daemon = daemon
@@ -45,6 +50,7 @@ package struct DaemonCommandLine: Sendable {
     package init(_ daemon: Daemon) {
         self.init(
             daemon, files: PosixFileSystem(), hostName: PosixProcess.hostName() ?? "localhost")
+        javaOptions = JavaOptions(PosixProcess.variable(JavaOptions.variable) ?? "")
     }
 
     /// - Parameter arguments: without the program's own name.
@@ -131,10 +137,7 @@ package struct DaemonCommandLine: Sendable {
         var properties: [Property] = []
         if let path {
             do {
-                let bytes = try files.readAll(path, limit: Self.fileLimit)
-                // Java reads Latin-1, people write UTF-8: what is not the one is taken as the
-                // other.
-                let text = bytes.text ?? String(bytes.array.map { Character(Unicode.Scalar($0)) })
+                let text = try files.readText(path, limit: Self.fileLimit).string
                 let name = path.split(separator: "/").last.map(String.init) ?? path
                 let parsed = PropertiesFile.parse(text, name: name)
                 properties = parsed.properties
@@ -143,8 +146,16 @@ package struct DaemonCommandLine: Sendable {
                 problems.append("\(path) cannot be read: \(error)")
             }
         }
+        var warnings: [String] = []
+        var loginProblem: [String] = []
         do {
-            let given = properties + overrides
+            var given = properties + overrides
+            if let container {
+                (given, warnings) = try container.settings(file: properties, overrides: overrides)
+            }
+            let logins = ListenerLogins(given, javaOptions, files)
+            given += logins.settings
+            loginProblem = logins.problems
             let names = Set(given.map(\.key))
             let roles = given.last { $0.key == "process.roles" }
             if daemon == .controllerd, let roles,
@@ -159,9 +170,10 @@ package struct DaemonCommandLine: Sendable {
                 defaults(hasFile: path != nil, given: given).filter { !names.contains($0.key) }
                     + given,
                 hostName: hostName)
-            if problems.isEmpty { return .run(loaded.configuration, warnings: loaded.warnings) }
+            warnings += loginProblem + loaded.warnings
+            if problems.isEmpty { return .run(loaded.configuration, warnings: warnings) }
         } catch {
-            problems += error.lines
+            problems += loginProblem + error.lines
         }
         return .fail(problems.map { "\(daemon): \($0)" })
     }
@@ -198,6 +210,8 @@ package struct DaemonCommandLine: Sendable {
         \(FormatOptions.help)
         \(FeatureOptions.help)
         \(RecoveryOptions.help)
+          --container            as the first argument: start as the image apache/kafka does,
+                                 with settings from the variables KAFKA_* and CLUSTER_ID
           --help                 this text
           --version              the version
         """

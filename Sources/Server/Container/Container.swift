@@ -1,0 +1,125 @@
+internal import ApusPrimitives
+internal import Glibc
+
+/// Where the image `apache/kafka` keeps its files.
+struct ContainerPaths: Sendable {
+    var settings = "/mnt/shared/config/server.properties"
+    var secrets = "/etc/kafka/secrets"
+    var data = "/var/lib/kafka/data"
+    /// Read by the image's health check. Its directory is writable even in a read-only container.
+    var ready = "/dev/shm/apus-ready"
+}
+
+/// What `brokerd --container` does beyond `brokerd`: it is the entry point of an image that takes the
+/// place of `apache/kafka`.
+///
+/// `NodeProcess` calls `parse`, then `prepare` before the node starts, and `announce` when it is ready.
+struct Container: Sendable {
+    static let option = "--container"
+
+    var variables = Container.processVariables()
+    var paths = ContainerPaths()
+    /// Whether this process is denied to write a file or directory that exists.
+    var isDenied: @Sendable (String) -> Bool = { path in
+        // Safe: the call does not keep the pointer.
+        unsafe access(path, R_OK | W_OK) != 0 && errno == EACCES
+    }
+
+    private var clusterID: String? { variables["CLUSTER_ID"].flatMap { $0.isEmpty ? nil : $0 } }
+
+    /// - Parameter arguments: those after the option.
+    func parse(_ arguments: [String], by line: DaemonCommandLine) -> CommandLineResult {
+        if let clusterID, !ClusterID.isValid(clusterID) {
+            return .fail(["\(line.daemon): CLUSTER_ID has more than \(ClusterID.sizeLimit) bytes"])
+        }
+        var line = line
+        line.container = ContainerSettings(variables: variables, paths: paths, files: line.files)
+        // A file that may be there but cannot be reached is an error, not a reason to use defaults.
+        let hasFile: Bool
+        do { hasFile = try line.files.attributes(paths.settings) != nil } catch { hasFile = true }
+        return line.parse((hasFile ? [paths.settings] : []) + arguments)
+    }
+
+    /// Checks the volumes and applies `CLUSTER_ID`. Returns the configuration to start with.
+    ///
+    /// - Directories that belong to a cluster keep it.
+    /// - A controller that is alone, or one of `controller.quorum.voters`, is formatted as in Kafka.
+    /// - Any other node must agree with the controllers first, so the id is left to `ClusterSearch`.
+    func prepare(_ configuration: BrokerConfiguration, _ world: World) throws -> BrokerConfiguration
+    {
+        // An earlier container of the same pod may have left it.
+        do { try world.files.remove(paths.ready) } catch {
+            if !error.isMissing { world.log(.warn, "the image's health check may be wrong: \(error)") }
+        }
+        let home = configuration.metadataLogDirectory
+        let directories = [home] + configuration.logDirectories.filter { $0 != home }
+        try checkOwner(of: directories)
+        guard let clusterID else { return configuration }
+        var isEmpty = try !MetadataLog.hasRecords(
+            in: "\(home)/\(MetadataLog.partition)", world.files)
+        for directory in directories {
+            switch try MetaProperties.read(in: directory, files: world.files) {
+            case .nothing, .unclaimed: break
+            case .valid(let meta) where !meta.clusterID.utf8.elementsEqual(clusterID.utf8):
+                world.log(
+                    .warn,
+                    "CLUSTER_ID=\(clusterID.printable) has no effect: \(directory) belongs to cluster "
+                        + meta.clusterID.printable)
+                return configuration
+            case .valid, .damaged, .unreadable: isEmpty = false
+            }
+        }
+        let hasVoters = !configuration.quorum.namedVoters.isEmpty
+        if isEmpty, configuration.roles.contains(.controller),
+            hasVoters || configuration.quorum.isAlone
+        {
+            let canGrow = !hasVoters && !configuration.controllerListeners.isEmpty
+            try NodeFormat(
+                configuration, clusterID: clusterID, voters: canGrow ? .standalone : .unnamed,
+                features: nil
+            ).run(world)
+        }
+        var configuration = configuration
+        configuration.initialClusterID = clusterID
+        return configuration
+    }
+
+    /// Tells the health check that the node is ready. Returns the text for standard output.
+    func announce(_ readyLine: String, _ world: World) -> String {
+        do { try world.files.replace(paths.ready, with: Bytes(readyLine)) } catch {
+            world.log(.warn, "the image's health check will fail: \(error)")
+        }
+        // Testcontainers and scripts wait for these lines of Kafka's log.
+        return readyLine + "Transitioning from RECOVERY to RUNNING\nKafka Server started\n"
+    }
+
+    /// Refuses volumes that another user wrote, and names the command that hands them over.
+    private func checkOwner(of directories: [String]) throws(StartError) {
+        let denied = directories.filter { directory in
+            ["", "/.lock", "/\(MetaProperties.fileName)"].contains { isDenied(directory + $0) }
+        }
+        if denied.isEmpty { return }
+        let words = denied.map { path in
+            let parts = path.split(separator: "'", omittingEmptySubsequences: false)
+            return "'" + parts.joined(separator: #"'\''"#) + "'"
+        }
+        throw .log(
+            "user \(geteuid()) may not write \(denied.joined(separator: ", ")); run this once, with the "
+                + "names of this container and its image: docker run --rm --user 0 --volumes-from "
+                + "CONTAINER IMAGE chown -R \(geteuid()):\(getegid()) \(words.joined(separator: " "))")
+    }
+
+    private static func processVariables() -> [String: String] {
+        var variables: [String: String] = [:]
+        // Safe: the list ends with a null pointer, and the process has no other thread yet.
+        var place = unsafe environ
+        while let entry = unsafe place.pointee {
+            let text = unsafe String(cString: entry).utf8
+            let name = text.prefix { $0 != UInt8(ascii: "=") }
+            variables[String(decoding: name, as: UTF8.self)] = String(
+                decoding: text.dropFirst(name.count + 1), as: UTF8.self)
+            unsafe place += 1
+        }
+        return variables
+    }
+}

@@ -1,0 +1,170 @@
+import ApusCoordination
+import ApusPrimitives
+import ApusSecurity
+import Testing
+
+@testable import ApusServer
+
+@Suite("A container's variables become settings")
+struct ContainerSettingsTests {
+    @Test("without variables the broker is at the published port 9092")
+    func defaults() throws {
+        let fixture = try ContainerFixture(["KAFKA_LISTENERS=", "KAFKA_LOG_DIRS="])
+        let (configuration, warnings) = try fixture.load()
+        #expect(configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
+        #expect(configuration.advertisedListeners.map(\.description) == ["PLAINTEXT://localhost:9092"])
+        #expect(configuration.logDirectories == [fixture.container.paths.data])
+        #expect(configuration.groups.initialRebalanceDelay == 0)
+        #expect(warnings == [])
+    }
+
+    @Test(
+        "listeners are derived from the advertised ones",
+        arguments: [
+            ("PLAINTEXT://localhost:19092", ["PLAINTEXT://:19092"]),
+            ("PLAINTEXT://[::1]:1, OUT://kafka:2", ["PLAINTEXT://:1", "OUT://:2"]),
+        ])
+    func advertisedOnly(advertised: String, listeners: [String]) throws {
+        let fixture = try ContainerFixture([
+            "KAFKA_ADVERTISED_LISTENERS=\(advertised)",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,OUT:PLAINTEXT",
+        ])
+        #expect(try fixture.load().configuration.listeners.map(\.description) == listeners)
+    }
+
+    @Test("underscores stand for dots, underscores and dashes")
+    func names() {
+        #expect(ContainerSettings.key(of: "KAFKA_A_B__C___D____E") == "a.b_c-d-.e")
+    }
+
+    @Test("a mapping rule does not turn CN=sadmin into admin")
+    func mapping() throws {
+        let fixture = try ContainerFixture([
+            #"KAFKA_SSL_PRINCIPAL_MAPPING_RULES=RULE:^CN=[\\s]?(.*)$/$1/,DEFAULT"#
+        ])
+        let mapping = try PrincipalMapping(#require(try fixture.value("ssl.principal.mapping.rules")))
+        #expect(try mapping.user(forSubject: "CN=sadmin") == "sadmin")
+        #expect(try mapping.user(forSubject: "CN= admin") == "admin")
+    }
+
+    @Test(
+        "a value is read as in a properties file, and keeps its inner line breaks",
+        arguments: [
+            (#"a\tb\u00e9\\\=c"#, "a\tbé\\=c"), ("a\\\n   b\n", "ab"), ("a\r\nb=c\n#d", "a\nb=c\n#d"),
+            ("a\rb", "a\rb"), ("=a", "=a"),
+        ])
+    func escapes(text: String, value: String) throws {
+        #expect(try ContainerFixture(["KAFKA_BROKER_RACK=\(text)"]).value("broker.rack") == value)
+    }
+
+    @Test("a bad escape names the variable and not its value")
+    func badEscape() throws {
+        let problems = try ContainerFixture([#"KAFKA_SSL_KEY_PASSWORD=hush\up"#]).problems
+        #expect(problems.count == 1)
+        #expect(problems.allSatisfy { $0.contains("KAFKA_SSL_KEY_PASSWORD") && !$0.contains("hush") })
+    }
+
+    @Test("variables that are not settings of this node are warnings, and bad values are errors")
+    func unknown() throws {
+        let names = [
+            "KAFKA_PORT", "KAFKA_RETENTION_MS", "KAFKA_LISTENER_NAME_OTHER_SSL_KEY_PASSWORD",
+        ]
+        let warnings = try ContainerFixture(names.map { "\($0)=hush" }).load().warnings
+        #expect(warnings.map { String($0.prefix { $0 != " " }) } == names)
+        #expect(!warnings.joined().contains("hush"))
+        let problems = try ContainerFixture(["KAFKA_NUM_PARTITIONS=many"]).problems
+        #expect(problems.first?.hasPrefix("brokerd: KAFKA_NUM_PARTITIONS: ") == true)
+    }
+
+    @Test("variables count over a mounted file, which needs neither log.dirs nor listeners")
+    func mountedFile() throws {
+        let fixture = try ContainerFixture(["KAFKA_NUM_PARTITIONS=3", "KAFKA_BROKER_RACK=b"])
+        try fixture.write("num.partitions=2\nnode.id=7\n", to: "server.properties")
+        let (configuration, warnings) = try fixture.load("--override", "broker.rack=c")
+        #expect(configuration.defaultPartitions == 3)
+        #expect(configuration.nodeID == BrokerID(7))
+        #expect(configuration.rack == "c")
+        #expect(configuration.logDirectories == [fixture.container.paths.data])
+        #expect(configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
+        #expect(warnings == [])
+        try fixture.write("log.dir=/other\n", to: "server.properties")
+        #expect(try fixture.load().configuration.logDirectories == ["/other"])
+    }
+
+    @Test("key stores and their passwords come from the secrets")
+    func secrets() throws {
+        let fixture = try ContainerFixture([
+            "KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093", "KAFKA_SSL_KEYSTORE_LOCATION=/other",
+            "KAFKA_SSL_KEYSTORE_FILENAME=store", "KAFKA_SSL_KEYSTORE_CREDENTIALS=first",
+            "KAFKA_SSL_KEY_CREDENTIALS=second", "KAFKA_SSL_TRUSTSTORE_FILENAME=store",
+            "KAFKA_SSL_TRUSTSTORE_CREDENTIALS=first", "KAFKA_SSL_CLIENT_AUTH=required",
+        ])
+        try fixture.write("\u{feff}one\r\n", to: "first")
+        try fixture.write("two", to: "second")
+        #expect(
+            fixture.problems == [
+                "brokerd: KAFKA_SSL_KEYSTORE_FILENAME names a file in \(fixture.directory) that does not exist"
+            ])
+        try fixture.write("", to: "store")
+        for store in ["keystore", "truststore"] {
+            #expect(try fixture.value("ssl.\(store).location") == "\(fixture.directory)/store")
+            #expect(try fixture.value("ssl.\(store).password") == "one")
+        }
+        #expect(try fixture.value("ssl.key.password") == "two")
+    }
+
+    @Test("secrets that Kafka's image ignores replace nothing and may be missing")
+    func unusedSecrets() throws {
+        let fixture = try ContainerFixture([
+            "KAFKA_SSL_KEYSTORE_LOCATION=/other", "KAFKA_SSL_KEYSTORE_FILENAME=store",
+            "KAFKA_SSL_KEY_CREDENTIALS=missing",
+        ])
+        try fixture.write("", to: "store")
+        #expect(try fixture.value("ssl.keystore.location") == "/other")
+        #expect(try fixture.load().warnings.contains { $0.hasPrefix("KAFKA_SSL_KEY_CREDENTIALS") })
+    }
+
+    private static let threeListeners = [
+        "KAFKA_ADVERTISED_LISTENERS=A://localhost:1,B://localhost:2,C://localhost:3",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:SASL_PLAINTEXT",
+    ]
+
+    @Test("a listener takes its users from its setting, its section, or KafkaServer")
+    func logins() throws {
+        let fixture = try ContainerFixture(
+            Self.threeListeners + [
+                "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN",
+                "KAFKA_LISTENER_NAME_C_PLAIN_SASL_JAAS_CONFIG=PlainLoginModule required user_c=x;",
+            ])
+        try fixture.writeLogins(
+            "\u{feff}KafkaServer {\r\n PlainLoginModule required user_a=x;\r\n};\r\n"
+                + "b.KafkaServer { PlainLoginModule required user_b=x; };")
+        for name in ["a", "b", "c"] {
+            #expect(
+                try fixture.value("listener.name.\(name).plain.sasl.jaas.config")
+                    == "PlainLoginModule required user_\(name)=x;")
+        }
+    }
+
+    @Test("a JAAS file that cannot be read matters only with SASL")
+    func missingLogins() throws {
+        let options = "KAFKA_OPTS=-Djava.security.auth.login.config=/missing/jaas.conf"
+        #expect(try ContainerFixture([options]).load().warnings == [])
+        let secured = Self.threeListeners + [options, "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"]
+        #expect(try ContainerFixture(secured).problems.first?.contains("/missing/jaas.conf") == true)
+    }
+
+    @Test(
+        "Kerberos is refused in one sentence",
+        arguments: [[], ["KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI"]])
+    func kerberos(variables: [String]) throws {
+        let fixture = try ContainerFixture(
+            Self.threeListeners + variables + [
+                "KAFKA_SASL_KERBEROS_SERVICE_NAME=kafka",
+                "KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=GSSAPI",
+            ])
+        try fixture.writeLogins("KafkaServer { a.Krb5LoginModule required useKeyTab=true; };")
+        #expect(fixture.problems.count == 1)
+        #expect(fixture.problems.first?.contains("Kerberos is not supported") == true)
+    }
+}
