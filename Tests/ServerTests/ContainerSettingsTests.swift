@@ -160,6 +160,8 @@ struct ContainerSettingsTests {
     func kerberos(variables: [String]) throws {
         let fixture = try ContainerFixture(
             Self.threeListeners + variables + [
+                "KAFKA_LISTENERS=A://:1,B://:2,C://:3,D://:4", "KAFKA_CONTROLLER_LISTENER_NAMES=D",
+                "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT,D:PLAINTEXT",
                 "KAFKA_SASL_KERBEROS_SERVICE_NAME=kafka",
                 "KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=GSSAPI",
             ])

@@ -55,7 +55,9 @@ struct APIVersionsScript: ClusterCommand {
             if lines.isEmpty { continue }
             let name =
                 "\(broker.address) (id: \(broker.id) rack: \(broker.rack ?? "null") isFenced: false)"
-            session.output.write("\(name.printable) -> (\n\(lines.joined(separator: ",\n"))\n)\n")
+            // As bytes, which keeps the tabs.
+            session.output.write(
+                Bytes("\(name.printable) -> (\n\(lines.joined(separator: ",\n"))\n)\n"))
         }
         // One broker's health check must not fail because another broker is down.
         for failure in failures { _ = session.say(failure) }

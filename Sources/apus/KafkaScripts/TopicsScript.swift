@@ -124,7 +124,8 @@ struct TopicsScript: ClusterCommand {
             showsAll && !topics.isEmpty
             ? try await session.admin.settings(of: topics.map(\.name)) : [:]
         func write(_ fields: [String]) {
-            session.output.write(fields.map(\.printable).joined(separator: "\t") + "\n")
+            // As bytes, which keeps the tabs.
+            session.output.write(Bytes(fields.map(\.printable).joined(separator: "\t") + "\n"))
         }
         func list(_ brokers: [BrokerID]) -> String { brokers.isEmpty ? "" : brokers.list }
         for topic in topics {
