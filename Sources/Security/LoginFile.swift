@@ -83,7 +83,9 @@ package struct LoginFile: Sendable {
                 text.append(scalar)
                 continue
             }
-            guard let end = rest.firstIndex(of: "}") else { return String(text) + "$" + String(rest) }
+            guard let end = rest.firstIndex(of: "}") else {
+                return String(text) + "$" + String(rest)
+            }
             guard let value = options.properties[String(rest[..<end].dropFirst())] else {
                 throw LoginRefused(
                     "a value has ${NAME}, but \(JavaOptions.variable) has no -DNAME=VALUE for it")

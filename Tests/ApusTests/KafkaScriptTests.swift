@@ -50,7 +50,8 @@ struct KafkaScriptTests {
         ])
     func unsupported(line: String, reason: String) async {
         let shell = Shell.inMemory("/")
-        let outcome = Outcome(await Apus.run(line.split(separator: " ").map(String.init), shell), shell)
+        let outcome = Outcome(
+            await Apus.run(line.split(separator: " ").map(String.init), shell), shell)
         #expect(outcome.code == .failed)
         #expect(outcome.errors.contains(reason))
     }

@@ -61,7 +61,10 @@ struct LoginFileTests {
         "a mistake is named with its place and without the password",
         arguments: [
             ("S {\n a.PlainLoginModule required user_a=\"hush\"\n};", "jaas.conf:3: a semicolon"),
-            ("S {\n a.PlainLoginModule required user_a=\"hush;\n};", "jaas.conf:2: a closing quote"),
+            (
+                "S {\n a.PlainLoginModule required user_a=\"hush;\n};",
+                "jaas.conf:2: a closing quote"
+            ),
             ("S { a.PlainLoginModule required user_a=\"hush\"; /*", "jaas.conf:1: a closing brace"),
             ("a.PlainLoginModule required user_a=\"hush\";", "jaas.conf:1: a section such as"),
             ("S { };\nS { };", "jaas.conf:2: two sections"),

@@ -32,7 +32,8 @@ final class ContainerFixture {
     /// Writes a JAAS file and names it in `KAFKA_OPTS`.
     func writeLogins(_ text: String) throws {
         try write(text, to: "jaas.conf")
-        container.variables["KAFKA_OPTS"] = "-Djava.security.auth.login.config=\(directory)/jaas.conf"
+        container.variables["KAFKA_OPTS"] =
+            "-Djava.security.auth.login.config=\(directory)/jaas.conf"
     }
 
     private func parse(_ arguments: [String]) -> CommandLineResult {

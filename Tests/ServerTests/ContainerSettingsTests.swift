@@ -12,7 +12,8 @@ struct ContainerSettingsTests {
         let fixture = try ContainerFixture(["KAFKA_LISTENERS=", "KAFKA_LOG_DIRS="])
         let (configuration, warnings) = try fixture.load()
         #expect(configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
-        #expect(configuration.advertisedListeners.map(\.description) == ["PLAINTEXT://localhost:9092"])
+        #expect(
+            configuration.advertisedListeners.map(\.description) == ["PLAINTEXT://localhost:9092"])
         #expect(configuration.logDirectories == [fixture.container.paths.data])
         #expect(configuration.groups.initialRebalanceDelay == 0)
         #expect(warnings == [])
@@ -42,7 +43,8 @@ struct ContainerSettingsTests {
         let fixture = try ContainerFixture([
             #"KAFKA_SSL_PRINCIPAL_MAPPING_RULES=RULE:^CN=[\\s]?(.*)$/$1/,DEFAULT"#
         ])
-        let mapping = try PrincipalMapping(#require(try fixture.value("ssl.principal.mapping.rules")))
+        let mapping = try PrincipalMapping(
+            #require(try fixture.value("ssl.principal.mapping.rules")))
         #expect(try mapping.user(forSubject: "CN=sadmin") == "sadmin")
         #expect(try mapping.user(forSubject: "CN= admin") == "admin")
     }
@@ -50,7 +52,8 @@ struct ContainerSettingsTests {
     @Test(
         "a value is read as in a properties file, and keeps its inner line breaks",
         arguments: [
-            (#"a\tb\u00e9\\\=c"#, "a\tbé\\=c"), ("a\\\n   b\n", "ab"), ("a\r\nb=c\n#d", "a\nb=c\n#d"),
+            (#"a\tb\u00e9\\\=c"#, "a\tbé\\=c"), ("a\\\n   b\n", "ab"),
+            ("a\r\nb=c\n#d", "a\nb=c\n#d"),
             ("a\rb", "a\rb"), ("=a", "=a"),
         ])
     func escapes(text: String, value: String) throws {
@@ -61,7 +64,8 @@ struct ContainerSettingsTests {
     func badEscape() throws {
         let problems = try ContainerFixture([#"KAFKA_SSL_KEY_PASSWORD=hush\up"#]).problems
         #expect(problems.count == 1)
-        #expect(problems.allSatisfy { $0.contains("KAFKA_SSL_KEY_PASSWORD") && !$0.contains("hush") })
+        #expect(
+            problems.allSatisfy { $0.contains("KAFKA_SSL_KEY_PASSWORD") && !$0.contains("hush") })
     }
 
     @Test("variables that are not settings of this node are warnings, and bad values are errors")
@@ -151,7 +155,8 @@ struct ContainerSettingsTests {
         let options = "KAFKA_OPTS=-Djava.security.auth.login.config=/missing/jaas.conf"
         #expect(try ContainerFixture([options]).load().warnings == [])
         let secured = Self.threeListeners + [options, "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"]
-        #expect(try ContainerFixture(secured).problems.first?.contains("/missing/jaas.conf") == true)
+        #expect(
+            try ContainerFixture(secured).problems.first?.contains("/missing/jaas.conf") == true)
     }
 
     @Test(

@@ -118,7 +118,9 @@ struct ContainerStartTests {
     func format(id: String, isTaken: Bool) {
         let line = DaemonCommandLine(.brokerd, files: PosixFileSystem(), hostName: "localhost")
         let taken: String? =
-            if case .format(let format) = line.parse(["--format", id]) { format.clusterID } else { nil }
+            if case .format(let format) = line.parse(["--format", id]) { format.clusterID } else {
+                nil
+            }
         #expect(taken == (isTaken ? id : nil))
     }
 }

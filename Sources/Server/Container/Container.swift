@@ -49,7 +49,9 @@ struct Container: Sendable {
     {
         // An earlier container of the same pod may have left it.
         do { try world.files.remove(paths.ready) } catch {
-            if !error.isMissing { world.log(.warn, "the image's health check may be wrong: \(error)") }
+            if !error.isMissing {
+                world.log(.warn, "the image's health check may be wrong: \(error)")
+            }
         }
         let home = configuration.metadataLogDirectory
         let directories = [home] + configuration.logDirectories.filter { $0 != home }
@@ -106,7 +108,8 @@ struct Container: Sendable {
         throw .log(
             "user \(geteuid()) may not write \(denied.joined(separator: ", ")); run this once, with the "
                 + "names of this container and its image: docker run --rm --user 0 --volumes-from "
-                + "CONTAINER IMAGE chown -R \(geteuid()):\(getegid()) \(words.joined(separator: " "))")
+                + "CONTAINER IMAGE chown -R \(geteuid()):\(getegid()) \(words.joined(separator: " "))"
+        )
     }
 
     private static func processVariables() -> [String: String] {

@@ -18,11 +18,12 @@ enum KafkaScripts {
         case "kafka-cluster.sh":
             command = ClusterScript.self
             // This script has other names for --command-config.
-            arguments = arguments.flatMap { argument -> [String] in
-                let (name, value) = Option.split(argument)
-                guard name == "--config" || name == "-c" else { return [argument] }
-                return ["--command-config", value].compactMap { $0 }
-            }[...]
+            arguments =
+                arguments.flatMap { argument -> [String] in
+                    let (name, value) = Option.split(argument)
+                    guard name == "--config" || name == "-c" else { return [argument] }
+                    return ["--command-config", value].compactMap { $0 }
+                }[...]
         default: return nil
         }
         let code = await ClusterRun(name: word, shell: shell).run(command, arguments)

@@ -23,10 +23,13 @@ struct ListenerLogins {
         }
     }
 
-    private mutating func add(_ listener: String, from file: LoginFile, beside given: GivenSettings) {
-        let section = file.has("\(listener).KafkaServer") ? "\(listener).KafkaServer" : "KafkaServer"
+    private mutating func add(_ listener: String, from file: LoginFile, beside given: GivenSettings)
+    {
+        let section =
+            file.has("\(listener).KafkaServer") ? "\(listener).KafkaServer" : "KafkaServer"
         for mechanism in ConfigurationKey.mechanisms {
-            let key = ListenerSetting.name("\(mechanism.lowercased()).sasl.jaas.config", of: listener)
+            let key = ListenerSetting.name(
+                "\(mechanism.lowercased()).sasl.jaas.config", of: listener)
             guard given[key] == nil else { continue }
             do {
                 guard let module = try file.module(for: mechanism, in: section) else { continue }
