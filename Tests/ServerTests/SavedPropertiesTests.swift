@@ -1,0 +1,25 @@
+import ApusPrimitives
+import ApusServer
+import Testing
+
+@Suite("server.properties as Windows saves it") struct SavedPropertiesTests {
+    private static let text = "\u{feff}# Broker of the shop\r\nbroker.rack=süd\r\n"
+
+    @Test(
+        "a byte-order mark, CRLF and UTF-16 make no difference",
+        arguments: [
+            Array(text.utf8), text.utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] },
+        ] as [[UInt8]])
+    func saved(content: [UInt8]) throws {
+        let files = PosixFileSystem()
+        let path = "/tmp/apus-saved-\(PosixRandom().next()).properties"
+        defer { try? files.remove(path) }
+        try files.open(path, .replace).write(Bytes(content), at: 0)
+        let result = DaemonCommandLine(.brokerd, files: files, hostName: "here").parse([path])
+        guard case .run(let configuration, _) = result else {
+            Issue.record("should run: \(result)")
+            return
+        }
+        #expect(configuration.rack == "süd")
+    }
+}
