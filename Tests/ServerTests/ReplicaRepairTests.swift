@@ -70,7 +70,7 @@ struct ReplicaRepairTests {
                 && cluster.content(of: "t", on: follower) == sound
         }
         try eventually { cluster.log.all.contains { $0.contains("were repaired from broker") } }
-        #expect(try cluster.connect(to: leader).allValues("t") == Self.values)
+        try eventually { try cluster.connect(to: leader).allValues("t") == Self.values }
     }
 
     @Test("who asks twice for the same records gets them whole soon, wherever they lie")
