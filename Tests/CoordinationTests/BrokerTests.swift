@@ -18,7 +18,7 @@ import Testing
     func futureVersion() throws {
         var record = FeatureLevelRecord()
         record.name = "metadata.version"
-        record.featureLevel = 30
+        record.featureLevel = 31
         let image = try MetadataImage(clusterID: "c")
             .applying([.featureLevel(record)], at: .zero, epoch: .zero)
         let machine = ControllerMachine(
