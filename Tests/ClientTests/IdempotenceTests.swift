@@ -116,7 +116,7 @@ struct IdempotenceTests {
         #expect(report.acknowledged == 6 && report.failed == 0)
     }
 
-    @Test("after a batch that failed the numbers begin anew, under a new id")
+    @Test("after a batch that failed the numbers start over, under a new id")
     func failed() async throws {
         let (authors, report) = try await send { count in
             count == 1 ? .outOfOrderSequenceNumber : .noError

@@ -183,7 +183,7 @@ private func randomProblem(_ random: SeededRandom) -> AssignmentProblem {
     return AssignmentProblem(members: members, partitionCounts: counts)
 }
 
-/// A member joins, leaves or subscribes anew, or a topic grows.
+/// A member joins, leaves or subscribes again, or a topic grows.
 private func randomChange(
     of problem: AssignmentProblem, _ random: SeededRandom
 ) -> AssignmentProblem {

@@ -229,7 +229,7 @@ import Testing
         #expect(try log.entries().count { $0.contains(" k") } == 5)
     }
 
-    @Test("a log that has nothing to lose is not written anew")
+    @Test("a log that has nothing to lose is not rewritten")
     func unchanged() throws {
         let scene = try Scene.compacted(segmentBytes: 400)
         let (_, log) = try scene.create()

@@ -59,7 +59,7 @@ struct EmbeddedCatalogTests {
         #expect(try TopicCatalog.read(in: path, files).lines.map(\.name) == ["kept"])
     }
 
-    @Test("a partition whose directory is missing is missed, and not made anew in silence")
+    @Test("a partition whose directory is missing is missed, and not recreated in silence")
     func missing() throws {
         try open().createTopic("torn", partitions: 2)
         try removeDirectory("torn-0")
@@ -94,7 +94,7 @@ struct EmbeddedCatalogTests {
         #expect(try open().topic("made").settings == .compacted)
     }
 
-    @Test("a line about a topic that somebody else has made anew no longer counts")
+    @Test("a line about a topic that somebody else has recreated no longer counts")
     func otherID() throws {
         try open().createTopic("again", settings: .compacted)
         try changeCatalog { catalog in

@@ -104,7 +104,7 @@ struct EmbeddedStoreTests {
         #expect(try open().topic("t").values == ["here"])
     }
 
-    @Test("topics are made, listed and deleted, and a name used again starts anew")
+    @Test("topics are made, listed and deleted, and a name used again starts over")
     func topics() throws {
         let store = try open()
         try store.createTopic("b", partitions: 3)

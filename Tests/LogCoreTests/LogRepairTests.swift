@@ -4,7 +4,7 @@ import LogCore
 import Testing
 
 /// What damage does to a log that was written long ago, and what another replica's batches make good.
-@Suite("Damaged batches are found and written anew") struct LogRepairTests {
+@Suite("Damaged batches are found and rewritten") struct LogRepairTests {
     private static let first = "00000000000000000000.log"
 
     /// A log of several segments with a batch for each of 30 offsets.

@@ -170,11 +170,11 @@ import Testing
         #expect(throws: LogError.self) { try again.read(from: Offset(6), maxBytes: 1) }
     }
 
-    @Test("indexes that are missing, torn or full of zeros are made anew after a crash")
+    @Test("indexes that are missing, torn or full of zeros are recreated after a crash")
     func indexes() throws {
         for damage in 0..<3 {
             let (scene, values) = try crashed()
-            // Indexes below the recovery point are damaged, too, and are not made anew.
+            // Indexes below the recovery point are damaged, too, and are not recreated.
             scene.directory.expectDamage()
             for name in try scene.names()
             where name.hasSuffix(".index") || name.hasSuffix(".timeindex") {

@@ -45,7 +45,7 @@ import Testing
                 #expect(scene.lines.contains("\(name) is damaged"))
                 try directory.writeCheckpoints()
             }
-            // It is written anew, whatever it is to say.
+            // It is rewritten, whatever it is to say.
             let (lines, directory) = (scene.lines.count("is damaged"), try scene.open())
             #expect(scene.lines.count("is damaged") == lines)
             #expect(directory.logs.count == 2)

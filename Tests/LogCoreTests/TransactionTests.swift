@@ -264,7 +264,7 @@ import Testing
         #expect(try scene.content("00000000000000000000.txnindex").count == 34)
     }
 
-    @Test("an index damaged while the log was closed is made anew", arguments: 0..<4)
+    @Test("an index damaged while the log was closed is recreated", arguments: 0..<4)
     func damage(kind: Int) throws {
         let scene = try Scene { $0.segmentBytes = 400 }
         let name = "00000000000000000000.txnindex"
@@ -293,7 +293,7 @@ import Testing
         #expect(scene.lines.contains("\(name) is damaged"))
     }
 
-    @Test("after a crash the index is made anew where it may be torn", arguments: [true, false])
+    @Test("after a crash the index is recreated where it may be torn", arguments: [true, false])
     func crash(isRemoved: Bool) throws {
         let scene = try Scene { $0.segmentBytes = 400 }
         let expected: [AbortedTransaction]

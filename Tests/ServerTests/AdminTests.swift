@@ -42,7 +42,7 @@ struct AdminTests {
         #expect(try setting("retention.ms", of: "t", client)?.value == "123456789")
     }
 
-    @Test("a deleted topic is gone at once, and its name begins anew")
+    @Test("a deleted topic is gone at once, and its name starts over")
     func deletion() throws {
         let fixture = try BrokerFixture()
         let client = try fixture.connect()

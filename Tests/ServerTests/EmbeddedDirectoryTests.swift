@@ -153,7 +153,7 @@ struct EmbeddedDirectoryTests {
         )
     }
 
-    @Test("a topic that the program deleted and made anew is served, with its records")
+    @Test("a topic that the program deleted and recreated is served, with its records")
     func madeAnew() throws {
         let (fixture, directory) = try served()
         try fixture.restart { _ in

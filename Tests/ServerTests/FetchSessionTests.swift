@@ -95,7 +95,7 @@ struct FetchSessionTests {
         #expect(try open(2, as: 3).session == 3)
         #expect(try open(1, as: 4).session == 0)
         #expect(table.targetCount == 5)
-        // Growing beyond the bound ends a session; the client begins anew.
+        // Growing beyond the bound ends a session; the client starts over.
         let refusal = #expect(throws: Refusal.self) {
             try table.begin(
                 session: 3, epoch: 1, changed: [target(9)], forgotten: [], newID: 6, now: now)

@@ -70,7 +70,7 @@ import Testing
         #expect(left.partitions.isEmpty && left.forgottenTopicsData.map(\.partitions) == [[0]])
     }
 
-    @Test("without partitions there is nothing to ask, and with new ones all begins anew")
+    @Test("without partitions there is nothing to ask, and with new ones all starts over")
     func nothing() throws {
         var follower = Follower()
         _ = try follower.open()
@@ -81,9 +81,9 @@ import Testing
         let none = follower.next()
         #expect(none == nil)
         follower.append(Self.first, upTo: 3)
-        let anew = try follower.ask().request
+        let again = try follower.ask().request
         // The leader is told which session it can forget.
-        #expect(anew.sessionEpoch == 0 && anew.sessionId == 5 && anew.partitions == [0])
+        #expect(again.sessionEpoch == 0 && again.sessionId == 5 && again.partitions == [0])
     }
 
     @Test("a leader that gives no session is told everything each time")

@@ -167,7 +167,7 @@ struct LogDirectoriesTests {
         }
     }
 
-    @Test("a cluster whose metadata directory is not mounted does not begin anew, however often")
+    @Test("a cluster whose metadata directory is not mounted does not start over, however often")
     func missingMetadata() throws {
         let fixture = try BrokerFixture()
         let directories = ["data", "new"].map { "\(fixture.directory)/\($0)" }

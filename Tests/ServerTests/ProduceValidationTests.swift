@@ -168,7 +168,7 @@ struct ProduceValidationTests {
     }
 
     @Test(
-        "records that do not count their offsets up are numbered anew",
+        "records that do not count their offsets up are renumbered",
         arguments: Compression.allCases, [[0, 0, 0], [1, 2, 3], [0, 5, 2]] as [[Int32]])
     func innerOffsets(compression: Compression, deltas: [Int32]) throws {
         let fixture = try BrokerFixture()

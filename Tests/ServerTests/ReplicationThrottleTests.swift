@@ -10,7 +10,7 @@ struct ReplicationThrottleTests {
         MonotonicTime(nanoseconds: 0).adding(milliseconds: milliseconds)
     }
 
-    @Test("what was copied is paid for with time; another rate begins anew")
+    @Test("what was copied is paid for with time; another rate starts over")
     func debt() {
         let throttle = ReplicationThrottle()
         throttle.spend(1 << 40, at: time(0))

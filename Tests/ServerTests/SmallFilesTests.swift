@@ -38,7 +38,7 @@ struct SmallFilesTests {
         #expect(try GroupClient(fixture).committed() == 7)
     }
 
-    @Test("a damaged partition.metadata of the metadata log is made anew")
+    @Test("a damaged partition.metadata of the metadata log is recreated")
     func metadataLogMetadata() throws {
         let fixture = try filled()
         try fixture.restart { data in
@@ -63,7 +63,7 @@ struct SmallFilesTests {
     }
 
     @Test(
-        "a damaged meta.properties is made anew from what the directories say, and the cluster stays",
+        "a damaged meta.properties is recreated from what the directories say, and the cluster stays",
         arguments: ["", "version=1\nnode.id=1\ncluster.id=", "\u{1}\u{2}=\u{3}"])
     func metaProperties(content: String) throws {
         let fixture = try filled()

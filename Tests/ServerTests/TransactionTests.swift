@@ -371,7 +371,7 @@ struct TransactionTests {
             try client.call(list).errorCode == ErrorCode.invalidRegularExpression.rawValue)
     }
 
-    /// The leader that asks may know the topic made anew, and the coordinator would write no marker there.
+    /// The leader that asks may know the topic recreated, and the coordinator would write no marker there.
     @Test(
         "a coordinator does not confirm a partition of a transaction while it knows it as deleted")
     func deletedPartition() throws {

@@ -60,7 +60,7 @@ struct UnclaimedLogsTests {
             fixture.log.all.contains { $0.contains("unknown-0") && $0.contains("left as it is") })
     }
 
-    @Test("a topic deleted and made anew in one round of the controller leaves no old partition")
+    @Test("a topic deleted and recreated in one round of the controller leaves no old partition")
     func sameRound() throws {
         let disk = HeldDisk(holding: "__cluster_metadata-0")
         let fixture = try BrokerFixture(files: disk)

@@ -122,7 +122,7 @@ struct UnusableDirectoriesTests {
         #expect(try files.list("\(data)/t-0") == before)
     }
 
-    @Test("a partition whose directory was deleted begins anew, and the log says so")
+    @Test("a partition whose directory was deleted starts over, and the log says so")
     func deletedPartition() throws {
         let fixture = try filled()
         func lines() -> [String] { fixture.log.all.filter { $0.contains("begin empty") } }
@@ -149,7 +149,7 @@ struct UnusableDirectoriesTests {
         }
         let lines = fixture.log.all.filter { $0.contains("log t-0 cannot be opened") }
         #expect(lines.count == 1 && lines.first?.contains(path) == true, "\(fixture.log.all)")
-        // Once it can be, it is, and the next failure is told anew.
+        // Once it can be, it is, and the next failure is told again.
         try unblock(path, from: aside)
         #expect(try client.produce("t", batch(["x"])).errorCode == 0)
         #expect(try client.values("t", from: 0) == ["kept", "x"])

@@ -142,7 +142,7 @@ struct CheckTests {
             "trimmed", survivesPowerLoss: true, trimming: .onRequest, judge: judge)
         history.expect(.exactlyOnce, of: 1)
         history.expect(.atLeastOnce, of: 1, numbers: 0..<4)
-        // The broker knew the last batch, and took the one before it anew.
+        // The broker knew the last batch, and took the one before it again.
         history.acknowledge(
             RecordMark(producer: 1, number: 2), count: 2, at: 2, era: 0, now: clock.monotonic())
         history.start.willBeAsked(for: 4)

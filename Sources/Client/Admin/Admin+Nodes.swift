@@ -112,7 +112,7 @@ extension Admin {
 }
 
 extension Admin {
-    /// Has the cluster forget a broker. One that runs registers anew at its next start.
+    /// Has the cluster forget a broker. One that runs registers again at its next start.
     package func unregister(_ broker: BrokerID) async throws {
         try await change { _ in
             var request = UnregisterBrokerRequest()

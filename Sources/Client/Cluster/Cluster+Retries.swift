@@ -29,7 +29,7 @@ extension Cluster {
     }
 
     /// Asks for each of many keys the broker that answers for it, all brokers at once and each with
-    /// all of its keys in one request; keys that failed for now are routed anew and asked again
+    /// all of its keys in one request; keys that failed for now are routed again and asked again
     /// until `deadline`.
     ///
     /// - Parameters:

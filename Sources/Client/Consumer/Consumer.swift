@@ -71,7 +71,7 @@ package actor Consumer {
             case .success(let records):
                 consumed.append(records)
                 failingSince[partition] = nil
-                // Dropped meanwhile, or assigned anew: then it is somebody else's.
+                // Dropped meanwhile, or reassigned: then it is somebody else's.
                 if positions[partition] == asked[partition] {
                     positions[partition] = records.nextOffset
                 }

@@ -11,7 +11,7 @@ package enum FoundingAnswer: Sendable, Equatable {
 package struct FoundingCandidate: Sendable, Equatable {
     /// As the voter that it would be. The directory's id outlives the process.
     package var voter: QuorumVoter
-    /// Made anew by each process.
+    /// Recreated by each process.
     package var process: UUID128
     /// All controllers that its settings name, in one order for all.
     package var controllers: [String]

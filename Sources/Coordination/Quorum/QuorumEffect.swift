@@ -23,7 +23,7 @@ package enum QuorumEffect: Sendable {
     /// Sync the log, then say so with `flushed`.
     case flush(FlushID)
 
-    /// Write a piece of the leader's snapshot into its file; position 0 begins it anew.
+    /// Write a piece of the leader's snapshot into its file; position 0 begins it again.
     case storeSnapshot(SnapshotID, position: Int64, Bytes)
     /// The snapshot is complete: sync it and let it take the place of the whole log, then say so
     /// with `snapshotInstalled`; or, if it cannot be used, `snapshotRefused`.

@@ -4,7 +4,7 @@ internal import ApusPrimitives
 ///
 /// Two keys with the same hash would pass for one and a record would be lost. Among 2^32 keys of
 /// one round that happens by chance once in 2^65 rounds; nobody can bring it about, for the secret
-/// is drawn anew for each round (Kafka's MD5 has no secret).
+/// is drawn again for each round (Kafka's MD5 has no secret).
 struct KeyHash: Equatable {
     /// The 128 bits that make the function one that others cannot compute.
     struct Secret: Sendable {

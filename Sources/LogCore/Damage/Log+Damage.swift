@@ -27,7 +27,7 @@ package enum CheckedPart: Sendable, Equatable {
 
 /// What became of a damaged place.
 package enum RepairResult: Sendable, Equatable {
-    /// So many bytes were written anew.
+    /// So many bytes were rewritten.
     case repaired(byteCount: Int)
     /// The damage is gone, and maybe the records, too.
     case notNeeded
@@ -35,7 +35,7 @@ package enum RepairResult: Sendable, Equatable {
     case doesNotFit
 }
 
-/// Finding damage in what was written long ago, and writing it anew from another replica.
+/// Finding damage in what was written long ago, and writing it again from another replica.
 extension Log {
     /// Reads a part of one segment again, from the batch that holds `offset` on. Blocks.
     ///

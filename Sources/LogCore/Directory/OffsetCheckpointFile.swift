@@ -50,7 +50,7 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
-    /// Writes the file anew if it could not be believed, with what is known since.
+    /// Writes the file again if it could not be believed, with what is known since.
     func replaceIfLost(_ context: DirectoryContext) throws(LogError) {
         try stored.withLock { (stored) throws(LogError) in
             if stored.isLost { try change([], to: nil, &stored, context) }

@@ -5,7 +5,7 @@ package struct Finding: Sendable, Equatable, CustomStringConvertible {
     /// - `damaged`: what had been synced is wrong or gone, so that records, or what is known about
     ///   them, may be lost; recovery refuses it, or would go on with less.
     /// - `unclean`: what a crash leaves, or a running broker has not finished. Recovery cuts,
-    ///   completes or makes anew, and loses nothing that had been synced.
+    ///   completes or recreates, and loses nothing that had been synced.
     ///
     /// Which of the two a bad place is follows from `Trust`: with the clean-stop marker everything
     /// is damage; without it what lies below the log's recovery point.

@@ -103,7 +103,7 @@ extension LogContents {
     }
 
     /// Writes index entries that wait in memory. A full disk does not stop a flush: recovery makes
-    /// anew what is missing.
+    /// again what is missing.
     mutating func writeIndexesIfRoom() throws(LogError) {
         try context.writingIfRoom("index entries of log \(partition)") { () throws(FileError) in
             for index in segments.indices { try segments[index].writeIndexesIfPending(files) }

@@ -210,7 +210,7 @@ struct LogLoader {
         try context.synchronizeNames(in: directory)
     }
 
-    /// Fills the producer table. Transaction indexes that cannot be believed are made anew: after a
+    /// Fills the producer table. Transaction indexes that cannot be believed are recreated: after a
     /// crash those of the segments scanned, else such as do not look right.
     private func restoreProducers(_ contents: inout LogContents) throws(LogError) {
         let scanned =
@@ -223,7 +223,7 @@ struct LogLoader {
             try contents.remakeTransactionIndexes(index..<index + 1, now: now)
         }
         if scanned < contents.segments.count {
-            // Later snapshots were not synced; they are made anew on the way.
+            // Later snapshots were not synced; they are recreated on the way.
             let base = contents.segments[scanned].baseOffset
             try contents.removeSnapshots { $0 > base }
             try contents.remakeTransactionIndexes(scanned..<contents.segments.count, now: now)

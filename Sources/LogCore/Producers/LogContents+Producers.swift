@@ -13,7 +13,7 @@ extension LogContents {
         producers.snapshotOffset = snapshots.last ?? .none
     }
 
-    /// Makes the transaction indexes of segments `range` anew from their batches. The producer
+    /// Makes the transaction indexes of segments `range` again from their batches. The producer
     /// table is as of the range's end afterwards.
     mutating func remakeTransactionIndexes(
         _ range: Range<Int>, now: Timestamp
@@ -61,7 +61,7 @@ extension LogContents {
     }
 
     /// Takes note of the producers' batches from `start` to the end of segment `end - 1`. The
-    /// transaction indexes of the segments in `remade` are made anew on the way, and the snapshots
+    /// transaction indexes of the segments in `remade` are recreated on the way, and the snapshots
     /// between them.
     private mutating func replayProducers(
         from start: Offset, to end: Int, remaking remade: Range<Int>, now: Timestamp

@@ -55,7 +55,7 @@ extension Segment {
     }
 
     /// Checks every batch from the last index entry at or below `trusted` on, and makes the index
-    /// entries after it anew. Nothing is cut.
+    /// entries after it again. Nothing is cut.
     ///
     /// - Parameters:
     ///   - trusted: offsets below are on disk since an earlier flush, their index entries too.

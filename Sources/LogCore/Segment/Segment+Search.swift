@@ -172,7 +172,7 @@ extension Segment {
         return try scanForLatestMark(context)
     }
 
-    /// Makes sure that `latestMark` is what a batch says, and finds it anew where it is not.
+    /// Makes sure that `latestMark` is what a batch says, and finds it again where it is not.
     mutating func confirmLatestMark(_ context: DirectoryContext) throws(LogError) {
         let mark = try latestMark(context)
         if mark.timestamp == .none { return }

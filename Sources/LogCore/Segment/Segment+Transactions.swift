@@ -84,7 +84,7 @@ extension Segment {
         IndexFile(newAt: path(.txnindex) + ".tmp")
     }
 
-    /// Puts an index that was made anew in the old one's place, durably and in one step: where the
+    /// Puts an index that was recreated in the old one's place, durably and in one step: where the
     /// segment lies below the recovery point, nobody would notice that one is missing.
     mutating func adopt(
         _ index: IndexFile<AbortedTransaction>, _ files: any FileSystem

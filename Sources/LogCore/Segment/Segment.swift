@@ -203,7 +203,7 @@ struct Segment: Sendable {
     }
 
     /// Opens the `.log` file and makes the indexes that have no file, so that who finds the segment
-    /// need not make them anew.
+    /// need not make them again.
     mutating func makeFiles(_ files: any FileSystem) throws(FileError) {
         _ = try opened(files)
         try offsetIndex.makeFile(files)
@@ -235,7 +235,7 @@ struct Segment: Sendable {
 
     // MARK: Bookkeeping for those who scan
 
-    /// Starts the bookkeeping anew from a known point, before batches from there on are noted.
+    /// Starts the bookkeeping again from a known point, before batches from there on are noted.
     mutating func resetMarks(latest: TimeMark?, bytesSinceIndexEntry: Int) {
         self.latest = latest
         self.bytesSinceIndexEntry = bytesSinceIndexEntry

@@ -119,7 +119,7 @@ extension SocketConnection {
         case .done(let count):
             lastActivity = home.now
             // A call that brings less than asked for has emptied the socket, and what comes later
-            // is told anew. The end of the peer's sending, once told, is not: it is read to the
+            // is told again. The end of the peer's sending, once told, is not: it is read to the
             // end. TLS gives a record at a time, whatever the socket has.
             if tls == nil, count < body.count + next.count, !peerEnded { mayRead = false }
             let ofBody = min(count, body.count)

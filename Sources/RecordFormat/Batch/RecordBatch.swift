@@ -84,7 +84,7 @@ package struct RecordBatch: Sendable {
     }
 
     /// Writes whose clock the batch's times come from, and the greatest of them, and computes the
-    /// checksum anew where one of these was another. For the single owner of the bytes, as above.
+    /// checksum again where one of these was another. For the single owner of the bytes, as above.
     ///
     /// A delete horizon goes: only compaction gives one.
     package mutating func stamp(_ type: TimestampType, maxTimestamp: Timestamp) {

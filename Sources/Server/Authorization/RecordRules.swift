@@ -47,7 +47,7 @@ extension ProduceRequest: GuardedRequest {
 
 extension FetchRequest: GuardedRequest {
     /// In a session the client names a partition once, and leave may be taken back later: then the session goes
-    /// on until it is made anew, as in Kafka each fetch is checked. So what is answered is checked, too.
+    /// on until it is recreated, as in Kafka each fetch is checked. So what is answered is checked, too.
     mutating func restrict(to access: Access) -> Verdict<FetchResponse> {
         if replicaId >= 0 || replicaState.replicaId >= 0 {
             if access.allows(.clusterAction, .cluster) { return .allowed }
@@ -66,7 +66,7 @@ extension FetchRequest: GuardedRequest {
         }
         if answers.isEmpty, sessionId == 0 { return .allowed }
         if !answers.isEmpty {
-            // A session would forget what was refused: who is in one makes it anew, and until leave is given
+            // A session would forget what was refused: who is in one makes it again, and until leave is given
             // there is none. Nobody waits for records to hear of a refusal.
             if sessionId != 0 { return .refused(.notAllowed(.fetchSessionIdNotFound)) }
             (sessionEpoch, maxWaitMs) = (-1, 0)

@@ -18,7 +18,7 @@ extension LogConfiguration {
         fileDeleteDelayMilliseconds = topic.fileDeleteDelayMilliseconds
         maxMessageBytes = topic.maxMessageBytes
         // Whatever a producer was let append can be opened again, also where its records were
-        // numbered anew: three bytes more for seven at most.
+        // renumbered: three bytes more for seven at most.
         let unpacked = min(
             topic.maxMessageBytes * ProduceValidation.expansionLimit, broker.maxRequestBytes)
         decompressionLimit = max(Self.defaultDecompressionLimit, unpacked / 2 * 3)

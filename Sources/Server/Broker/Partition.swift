@@ -311,7 +311,7 @@ final class Partition: Sendable {
     }
 
     /// What another object with the same records goes on with. The controller may know of more replicas in sync
-    /// than the metadata says here: a role made anew would commit without them.
+    /// than the metadata says here: a role recreated would commit without them.
     struct Legacy: Sendable {
         let leadership: Leadership
         let role: LeaderRole?

@@ -160,7 +160,7 @@ extension AssignReplicasToDirsRequest {
 
 extension Storage {
     /// Of two logs of one replica, keeps the one that the metadata names; where other brokers have the
-    /// records, too. A disk that came back after its replicas were made anew elsewhere leaves such.
+    /// records, too. A disk that came back after its replicas were recreated elsewhere leaves such.
     fileprivate func setAsideOthers(
         _ id: TopicPartition, _ partition: PartitionImage, _ assigned: UUID128, _ places: [Int]
     ) -> [Int] {

@@ -15,7 +15,7 @@ struct ValidationBudget: ~Copyable {
     private static let bytesOnLoop = 2 << 20
     /// What a batch costs beside reading its records, whether it is appended or refused.
     static let batchCost = 1 << 10
-    /// What writing a byte anew costs, which mostly means compressing it.
+    /// What writing a byte again costs, which mostly means compressing it.
     private static let rewritingCost = 32
     /// Above it, zstd and lz4 take many times as long.
     private static let highestLevelOnLoop = 9
@@ -47,7 +47,7 @@ struct ValidationBudget: ~Copyable {
         return content
     }
 
-    /// As `take`, for bytes that are written anew.
+    /// As `take`, for bytes that are rewritten.
     ///
     /// - Parameter level: of their compression; nil for the codec's usual one.
     mutating func take(rewriting bytes: Int, level: Int?) -> Bool {

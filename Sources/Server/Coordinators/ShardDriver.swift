@@ -54,7 +54,7 @@ private final class Watcher: PartitionWaiter {
 /// States: *loading* (a background thread reads the partition; requests wait a moment for it, then
 /// they are refused with COORDINATOR_LOAD_IN_PROGRESS), *active*, *unsaved* (what the shard appended
 /// did not get to the disk; a background thread tries again until it is there, and then the shard is
-/// loaded anew), *unread* (loading has failed, and begins anew after a pause), and *gone* (the partition went elsewhere,
+/// reloaded), *unread* (loading has failed, and starts over after a pause), and *gone* (the partition went elsewhere,
 /// or its directory is offline). The last three refuse requests with NOT_COORDINATOR. Inputs: requests, transaction
 /// markers, `metadataChanged` and `resign` from any thread; the partition's high watermark; timers.
 /// Effects are those of the shard: records are appended at once, answers and orders leave when what

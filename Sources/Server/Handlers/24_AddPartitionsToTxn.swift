@@ -62,7 +62,7 @@ struct AddPartitionsToTxnHandler: RequestHandler {
             let (id, partitions) = (question.transactionalId, question.topics.flatMap(\.all))
             // A partition that was not heard of here yet would count as deleted when the transaction
             // ends, and get no marker. That holds for one that it has, too: the topic may have been made
-            // anew. Its leader, or the client, asks again.
+            // again. Its leader, or the client, asks again.
             if !question.topics.allSatisfy({ $0.exists(in: cluster) }) {
                 let codes = partitions.map { _ in ErrorCode.coordinatorNotAvailable }
                 gathered.put(question.result(codes), at: index)

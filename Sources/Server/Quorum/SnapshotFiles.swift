@@ -142,7 +142,7 @@ extension SnapshotFiles {
                 quorum: (kraftVersion: 1, voters: voters)))
     }
 
-    /// Writes a piece of a snapshot from another node; position 0 begins it anew.
+    /// Writes a piece of a snapshot from another node; position 0 begins it again.
     func store(_ piece: Bytes, of id: SnapshotID, at position: Int64) throws(FileError) {
         let file = try files.open(path(of: id, .fetched), position == 0 ? .replace : .readWrite)
         try file.write(piece, at: Int(position))
@@ -155,7 +155,7 @@ extension SnapshotFiles {
 
     /// Forgets one that cannot be used.
     func discardFetched(_ id: SnapshotID) {
-        // It is written anew from its beginning, or removed by the next start.
+        // It is rewritten from its beginning, or removed by the next start.
         try? files.remove(path(of: id, .fetched))
     }
 

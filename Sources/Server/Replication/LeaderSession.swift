@@ -53,7 +53,7 @@ struct LeaderSession {
     /// The partition's log has changed, or it is followed in another way or not at all.
     mutating func note(_ partition: TopicPartition) { news.insert(partition) }
 
-    /// Begins anew with the next request: the last one failed.
+    /// Starts over with the next request: the last one failed.
     mutating func reset() {
         state = .new
         told = [:]

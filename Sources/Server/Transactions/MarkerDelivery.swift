@@ -27,7 +27,7 @@ final class MarkerDelivery: @unchecked Sendable {
     fileprivate struct Parcel: Sendable {
         let order: MarkerOrder
         let sender: TransactionCoordinator.Driver
-        /// Of the shard that ordered it. The next one sends all markers itself, and numbers its orders anew.
+        /// Of the shard that ordered it. The next one sends all markers itself, and numbers its orders again.
         let life: Int
         var partitions: [TopicPartition]
         var hasRested = false

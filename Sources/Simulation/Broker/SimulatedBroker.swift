@@ -151,7 +151,7 @@ package final class SimulatedBroker {
     /// process is to be started on it before that.
     package var hasForgotten: Bool { content.hasForgotten }
 
-    /// Syncs have failed while this process ran: it has to be started anew.
+    /// Syncs have failed while this process ran: it has to be restarted.
     package var mayBeOffline: Bool {
         if case .up(let run) = state { return run.hadFailingSyncs.isSet }
         return false
@@ -187,7 +187,7 @@ package final class SimulatedBroker {
     ///   start.
     package func start(powerLoss: Int? = nil) {
         guard case .down(let content) = state else { return }
-        precondition(!content.hasForgotten, "a process on a machine that has to be started anew")
+        precondition(!content.hasForgotten, "a process on a machine that has to be restarted")
         starts += 1
         judge.brokerStarts()
         let run = prepare(content)

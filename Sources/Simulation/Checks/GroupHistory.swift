@@ -35,7 +35,7 @@ final class GroupHistory {
     private var committed: [TopicPartition: Int64] = [:]
     /// All that members ever asked to commit.
     private var sent: [TopicPartition: Set<Int64>] = [:]
-    /// How often a partition was begun anew.
+    /// How often a partition was started over.
     private var restarts: [TopicPartition: Int] = [:]
     /// After the last record that a member has processed, with all before it.
     private var processed: [TopicPartition: Int64] = [:]
@@ -183,7 +183,7 @@ final class GroupHistory {
         processed[partition] = max(processed[partition] ?? 0, offset)
     }
 
-    /// The records that the group had read are gone: it starts anew.
+    /// The records that the group had read are gone: it starts over.
     func restarted(_ partition: TopicPartition) {
         committed[partition] = nil
         restarts[partition, default: 0] += 1

@@ -14,7 +14,7 @@ protocol LinkOwner: AnyObject {
 /// A request that was not answered.
 struct LinkLost: Error {}
 
-/// A client's connection to the broker, made anew whenever it ends.
+/// A client's connection to the broker, recreated whenever it ends.
 ///
 /// States: *resting*, a timer brings the next attempt; *connecting*; *open*, with requests that wait
 /// for their answers in order; *over*. Inputs: what the network tells, `call`, timers. A request

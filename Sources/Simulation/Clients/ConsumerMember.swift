@@ -8,7 +8,7 @@ internal import ApusWireProtocol
 /// one heartbeat after another, with epoch 0 until it is a member. What an answer takes away it
 /// gives up at once, and says so with a heartbeat of its own; what an answer gives it reads from
 /// where the group had got to. It stays a member while it has no connection, and says everything
-/// anew on the next one. Who is fenced gives up all it has and joins again.
+/// again on the next one. Who is fenced gives up all it has and joins again.
 /// Inputs: answers, the loss of the connection, timers. Whims, until the run heals: it leaves, for
 /// good or, where it is static, for now; it dies; it pauses, and goes on as if no time had passed,
 /// often with a commit; it subscribes to something else.

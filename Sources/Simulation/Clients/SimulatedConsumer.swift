@@ -50,7 +50,7 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
     private var session: (id: Int32, epoch: Int32) = (0, 0)
     private(set) var answerCount = 0
     private var isHurried = false
-    /// How often it had to begin a partition anew, as its position was out of range.
+    /// How often it had to begin a partition again, as its position was out of range.
     private(set) var resetCount = 0
     /// Connections so far: what was put off on an earlier one is not done.
     private var linkCount = 0

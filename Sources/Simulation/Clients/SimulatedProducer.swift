@@ -48,7 +48,7 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
     private var nextNumber: Int32 = 0
     private var unsettled: [ProducerBatch] = []
     private var mustRepeat = false
-    /// An identity is on its way: a second one would begin the numbers anew under way.
+    /// An identity is on its way: a second one would begin the numbers again under way.
     private var isAsking = false
     private var isProducing = true
     private var isPausing = false

@@ -155,7 +155,7 @@ final class TopicAdmin: LinkOwner, @unchecked Sendable {
         }
     }
 
-    /// A topic made anew has nothing of one that had its name before.
+    /// A topic recreated has nothing of one that had its name before.
     private func expectEmpty() {
         var request = ListOffsetsRequest()
         request.replicaId = -1

@@ -54,7 +54,7 @@ extension ClusterSeed {
         }
     }
 
-    /// The process has given up, and is started anew.
+    /// The process has given up, and is restarted.
     func restart(_ node: SimulatedNode) {
         node.stop()
         startLater(node)

@@ -149,7 +149,7 @@ package struct LogSchedule: Sendable {
     // MARK: Cutting
 
     private static let cutting: [LogSchedule] = [
-        LogSchedule("truncate", "the end is cut within and across segments, and written anew") {
+        LogSchedule("truncate", "the end is cut within and across segments, and rewritten") {
             _ in
         } prepare: { scene throws(Violation) in
             try scene.begin()

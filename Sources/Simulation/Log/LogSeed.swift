@@ -7,7 +7,7 @@ internal import LogCore
 ///
 /// A scene lives several lives. In each it does what the seed says until the seed ends it: the
 /// process dies, the power fails at some change (in the middle of a call, of a start, of a stop),
-/// a write or a sync fails and it has to start anew, or it stops cleanly. After each end comes a
+/// a write or a sync fails and it has to start over, or it stops cleanly. After each end comes a
 /// start with all its checks.
 ///
 /// Half of the seeds have transactions; half have compacted logs, some of these with retention. No
@@ -61,7 +61,7 @@ package struct LogSeed {
         case 0: .nothing
         case 1: .everything
         // What a failed sync forgot is still to be read, and no program can tell: until the machine
-        // has been started anew nobody knows what is on its disk.
+        // has been restarted nobody knows what is on its disk.
         case 2 where !scene.disk.state.hasForgotten: .processDeath
         default: .random(seed: random.next())
         }
@@ -171,7 +171,7 @@ package struct LogSeed {
     }
 
     /// One of three producers begins a transaction, goes on with it, or ends it; now and then a
-    /// marker comes a second time, as from a coordinator that was started anew.
+    /// marker comes a second time, as from a coordinator that was restarted.
     private mutating func goOn(
         _ partition: TopicPartition, _ ledger: PartitionLedger
     ) throws(Violation) -> LogScene.Outcome {

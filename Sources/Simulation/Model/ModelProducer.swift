@@ -42,7 +42,7 @@ struct ModelProducer {
         sequence += Int32(count)
     }
 
-    /// Begins anew, as a client does whose log was cut: of what it sent nobody knows what is left.
+    /// Starts over, as a client does whose log was cut: of what it sent nobody knows what is left.
     mutating func renew() {
         epoch += 1
         sequence = 0

@@ -4,7 +4,7 @@ internal import LogCore
 
 /// A log and the model of it, which get the same operations.
 ///
-/// The log is set anew after each start (`attach`). Each operation throws at the first difference.
+/// The log is set again after each start (`attach`). Each operation throws at the first difference.
 struct ModelTrial {
     let partition: TopicPartition
     let configuration: LogConfiguration

@@ -5,7 +5,7 @@ internal import ApusWireProtocol
 
 /// Messages between the nodes, as the network lets them through.
 extension QuorumCluster {
-    /// - Parameter endpoints: where the sender takes the node to be; nil where it was told anew.
+    /// - Parameter endpoints: where the sender takes the node to be; nil where it was told again.
     func deliver(
         _ request: QuorumRequest, _ id: QuorumRequestID, from: QuorumNode, to: BrokerID,
         at endpoints: [QuorumVoter.Endpoint]? = nil

@@ -28,7 +28,7 @@ final class CommittedReader: @unchecked Sendable {
 
     /// It has read all there is: no transaction is open.
     var isAtEnd: Bool { awaited == 0 && next == highWatermark }
-    /// Looks for the end anew. One answer may be on its way, and know less.
+    /// Looks for the end again. One answer may be on its way, and know less.
     func lookForEnd() { awaited = 2 }
     var standing: String {
         "readers of committed records are held up at offset \(next) of \(highWatermark) in partition "

@@ -41,7 +41,7 @@ extension TransactionWorker {
             batch(marks, to: partition), to: topic.name, partitions: target..<target + 1)
         request.transactionalId = id
         if random.chance(25) {
-            // The network holds it back. The client gives up on it, and begins anew.
+            // The network holds it back. The client gives up on it, and starts over.
             link.holdBack(.leader(partition), request, version: isSecond ? 12 : 9)
             return end(plan, commit: false) { [weak self] _ in self?.begin() }
         }
@@ -150,7 +150,7 @@ extension TransactionWorker {
     // MARK: The end
 
     private func decide(_ plan: Plan) {
-        // As a process that crashes, and starts anew.
+        // As a process that crashes, and starts over.
         if random.chance(12) { return isReplaced ? () : begin() }
         let isCommit = !random.chance(8)
         if isCommit { ledger.askToCommit(plan.name) }

@@ -105,7 +105,7 @@ final class TransactionWorker: @unchecked Sendable {
         (producer, sequences) = (next, [:])
     }
 
-    /// Whether the answer is good. If not, the worker begins anew, or is over.
+    /// Whether the answer is good. If not, the worker starts over, or is over.
     func proceeds(_ code: Int16?, _ what: String) -> Bool {
         if code == 0 { return true }
         trace?(.debug, "\(name): \(what) ends with error \(code ?? -1)")

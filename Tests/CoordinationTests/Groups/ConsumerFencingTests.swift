@@ -71,7 +71,7 @@ struct ConsumerFencingTests {
         #expect(try world.error("b", epoch: -1) == .unknownMemberId)
     }
 
-    @Test("a member with an epoch that it was not given is fenced, and can join anew")
+    @Test("a member with an epoch that it was not given is fenced, and can rejoin")
     func wrongEpoch() throws {
         let world = try ConsumerScenario()
         var clients = ["a", "b"].map { world.consumer($0) }

@@ -146,7 +146,7 @@ struct ConsumerGroupTests {
         #expect(try world.describe().members.count == 2)
     }
 
-    @Test("a member that subscribes anew makes the group read what it reads")
+    @Test("a member that subscribes again makes the group read what it reads")
     func newSubscription() throws {
         let world = try ConsumerScenario(topics: [("t", 4), ("u", 2)])
         var clients = ["a", "b"].map { world.consumer($0) }

@@ -75,7 +75,7 @@ struct ConsumerIntervalTests {
         }
     }
 
-    @Test("a member that subscribes anew is assigned what it reads now, at once")
+    @Test("a member that subscribes again is assigned what it reads now, at once")
     func subscribesAnew() throws {
         let world = try world()
         var clients = ["a", "b"].map { world.consumer($0) }

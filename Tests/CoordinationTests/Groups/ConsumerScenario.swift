@@ -247,7 +247,7 @@ struct ConsumerClient {
     /// The answer to the last heartbeat did not come.
     mutating func noteLoss() { saysOwned = true }
 
-    /// Stops reading everything, to join anew.
+    /// Stops reading everything, to rejoin.
     mutating func drop() {
         owned = [:]
         pending = [:]
@@ -255,7 +255,7 @@ struct ConsumerClient {
         saysOwned = true
     }
 
-    /// Subscribes anew, and says so.
+    /// Subscribes again, and says so.
     mutating func subscribe(to topics: [String], _ world: ConsumerScenario) throws {
         self.topics = topics
         var request = request

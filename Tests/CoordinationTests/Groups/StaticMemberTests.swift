@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(
-        "a leader that comes back does not assign anew", arguments: [5, 9] as [Int16])
+        "a leader that comes back does not assign again", arguments: [5, 9] as [Int16])
     func leader(version: Int16) throws {
         let world = GroupScenario()
         let group = try settled(world)

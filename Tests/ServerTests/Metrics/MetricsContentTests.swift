@@ -342,7 +342,7 @@ struct MetricsContentTests {
             #expect(try client.produce("t", batch(["a"]), partition: partition).errorCode == 0)
         }
         try fixture.restart { data in
-            // Indexes are made anew from the log, which must be sound for it.
+            // Indexes are recreated from the log, which must be sound for it.
             let (files, segment) = (PosixFileSystem(), "\(data)/t-1/00000000000000000000")
             try files.remove(segment + ".index")
             try files.remove(segment + ".timeindex")

@@ -89,7 +89,7 @@ struct FoundingTests {
     func lateFounding() throws {
         var (machine, question) = second()
         let first = try #require(question)
-        // Node 1 has founded the cluster and lost its disk, and asks anew.
+        // Node 1 has founded the cluster and lost its disk, and asks again.
         _ = step(&machine, .asked(QuorumTicket(1), by: BrokerID(1)))
         #expect(decision(step(&machine, .answered(first, .cluster(Self.founding)))) == nil)
         // An answer to a later question counts.
@@ -122,7 +122,7 @@ struct FoundingTests {
         }
     }
 
-    @Test("do not found a cluster with one that has started anew between the two rounds")
+    @Test("do not found a cluster with one that has restarted between the two rounds")
     func newProcess() throws {
         var machine = FoundingMachine(
             Self.candidate(1, directory: 1, process: 1),

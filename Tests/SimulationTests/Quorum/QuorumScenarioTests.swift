@@ -4,7 +4,7 @@ import Testing
 
 /// Scenarios in `Scenarios/`, each a text file that must come out as it is written there.
 ///
-/// To write them anew after a change, run the tests with `REWRITE_SCENARIOS=1`, and read the
+/// To write them again after a change, run the tests with `REWRITE_SCENARIOS=1`, and read the
 /// difference.
 @Suite("Quorum scenarios come out as written")
 struct QuorumScenarioTests {

@@ -18,7 +18,7 @@ internal import ApusPrimitives
 /// decides on such a topic: one without any directory was deleted there.
 ///
 /// Topics that have directories and no line were made by Kafka or `brokerd`; they have default
-/// settings. A topic whose directories have another id than its line was made anew by one of those,
+/// settings. A topic whose directories have another id than its line was recreated by one of those,
 /// so the line no longer counts.
 struct TopicCatalog: Sendable, Equatable {
     enum State: String, Sendable {

@@ -7,7 +7,7 @@ final class DamageMeter: Sendable {
 
     /// Places where something else lay than what was written.
     var damagedCount: UInt64 { damaged.load(ordering: .relaxed) }
-    /// Those that were written anew from another replica.
+    /// Those that were rewritten from another replica.
     var repairedCount: UInt64 { repaired.load(ordering: .relaxed) }
 
     func noteDamage() { damaged.wrappingAdd(1, ordering: .relaxed) }

@@ -4,7 +4,7 @@ internal import LogCore
 /// One reading of all closed segments of this broker, a part at a time.
 ///
 /// Goes through the partitions topic by topic and begins with any, so that a broker that is often
-/// started anew comes to all of them.
+/// restarted comes to all of them.
 struct CheckRound: Sendable {
     enum Step: Sendable {
         /// All that was read is what was written.

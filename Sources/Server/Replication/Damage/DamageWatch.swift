@@ -4,7 +4,7 @@ internal import ApusPrimitives
 internal import LogCore
 internal import Synchronization
 
-/// Finds damaged batches in this broker's logs, and has them written anew from another replica.
+/// Finds damaged batches in this broker's logs, and has them rewritten from another replica.
 ///
 /// States: *resting*, with a timer at which the round goes on or the next one begins; *reading* a part of
 /// a log in the background; *asking* other brokers for the records of a damaged place, one after another;

@@ -1,6 +1,6 @@
 /// The settings that hold for one topic: its own, else the broker's, else the declared defaults.
 ///
-/// Milliseconds and bytes; a value, made anew when a setting of the topic or broker changes.
+/// Milliseconds and bytes; a value, recreated when a setting of the topic or broker changes.
 package struct TopicConfiguration: Sendable, Equatable {
     /// How batches are stored.
     package enum Compression: Sendable, Equatable {
