@@ -16,10 +16,11 @@ import Testing
         defer { try? files.remove(path) }
         try files.open(path, .replace).write(Bytes(content), at: 0)
         let result = DaemonCommandLine(.brokerd, files: files, hostName: "here").parse([path])
-        guard case .run(let configuration, _) = result else {
+        guard case .run(let configuration, let warnings) = result else {
             Issue.record("should run: \(result)")
             return
         }
         #expect(configuration.rack == "süd")
+        #expect(warnings.contains { $0.contains("is UTF-16") } == content.contains(0))
     }
 }

@@ -135,23 +135,29 @@ package struct DaemonCommandLine: Sendable {
     ) -> CommandLineResult {
         var problems = problems
         var properties: [Property] = []
+        var warnings: [String] = []
         if let path {
             do {
-                let text = try files.readText(path, limit: Self.fileLimit).string
+                let text = try files.readText(path, limit: Self.fileLimit)
+                if case .utf16 = text.encoding {
+                    warnings.append("\(path) is UTF-16, which Kafka cannot read; save it as UTF-8")
+                }
                 let name = path.split(separator: "/").last.map(String.init) ?? path
-                let parsed = PropertiesFile.parse(text, name: name)
+                let parsed = PropertiesFile.parse(text.string, name: name)
                 properties = parsed.properties
                 problems += parsed.problems
             } catch {
                 problems.append("\(path) cannot be read: \(error)")
             }
         }
-        var warnings: [String] = []
         var loginProblem: [String] = []
         do {
             var given = properties + overrides
             if let container {
-                (given, warnings) = try container.settings(file: properties, overrides: overrides)
+                let (settings, ignored) = try container.settings(
+                    file: properties, overrides: overrides)
+                given = settings
+                warnings += ignored
             }
             let logins = ListenerLogins(given, javaOptions, files)
             given += logins.settings
@@ -169,7 +175,7 @@ package struct DaemonCommandLine: Sendable {
             let loaded = try ConfigurationLoader.load(
                 defaults(hasFile: path != nil, given: given).filter { !names.contains($0.key) }
                     + given,
-                hostName: hostName)
+                hostName: hostName, files: files)
             warnings += loginProblem + loaded.warnings
             if problems.isEmpty { return .run(loaded.configuration, warnings: warnings) }
         } catch {
