@@ -17,6 +17,11 @@ public struct LoginModule: Sendable {
     /// The token that this side logs in with, for OAUTHBEARER.
     var token: Secret? { options["oauth.access.token"] }
 
+    /// An option's value, which may be a password.
+    package func option(_ name: String) -> String? {
+        options[name].map { String(decoding: $0.exposed, as: UTF8.self) }
+    }
+
     /// The options `extension_<name>`, by name.
     var extensions: [String: Secret] {
         let prefix = "extension_"

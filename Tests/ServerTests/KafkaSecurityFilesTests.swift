@@ -5,13 +5,12 @@ import Testing
 @testable import apus
 
 @Suite("Stores and tokens with the settings that Kafka takes") struct KafkaSecurityFilesTests {
-    private static let stores =
-        "/" + #filePath.split(separator: "/").dropLast(2).joined(separator: "/")
-        + "/Certificates/Stores"
-
-    private func text(_ name: String) throws -> String {
-        try PosixFileSystem().readText("\(Self.stores)/\(name)", limit: 1 << 20).string
-    }
+    private static let stores = IssuerFixture.certificates + "/Stores"
+    private static let module =
+        "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required"
+    /// It has the issuer's authority.
+    private static let trust =
+        "ssl.truststore.location=\"\(stores)/trust.jks\" ssl.truststore.password=\"störe-pass\""
 
     /// Lists the topics of node 1 with these client settings. Returns the errors if that fails.
     private func failure(_ cluster: ClusterFixture, _ settings: [String]) async throws -> String? {
@@ -45,8 +44,8 @@ import Testing
         let client = shared + ["security.protocol=SSL"]
         #expect(try await failure(cluster, client) == nil)
         // The sample's authority is on continued lines. The broker's follows it in the same way.
-        let sample = try text("client-inline-authority.properties")
-        let root = try text("root.pem").split(separator: "\n")
+        let sample = try IssuerFixture.text("Stores/client-inline-authority.properties")
+        let root = try IssuerFixture.text("Stores/root.pem").split(separator: "\n")
         let inline = ([sample.dropLast()] + root).joined(separator: " \\\n")
         #expect(try await failure(cluster, shared.prefix(4) + [inline]) == nil)
     }
@@ -57,5 +56,52 @@ import Testing
             _ = try BrokerFixture(["listeners=SSL://127.0.0.1:0", "ssl.keystore.location="])
         }
         #expect(reason.contains("set ssl.keystore.location"))
+    }
+
+    @Test("nodes and apus fetch tokens from an issuer under a private authority")
+    func clientCredentials() async throws {
+        let issuer = try IssuerFixture()
+        defer { withExtendedLifetime(issuer) {} }
+        let endpoint = "sasl.oauthbearer.token.endpoint.url=\(issuer.url)/token"
+        let kafka = [
+            endpoint, "sasl.jaas.config=\(Self.module) \(Self.trust);",
+            "sasl.oauthbearer.client.credentials.client.id=app", "sasl.oauthbearer.scope=kafka",
+            "sasl.oauthbearer.client.credentials.client.secret=hush",
+        ]
+        // Two nodes elect a controller only if one can log in at the other.
+        let cluster = try cluster(
+            of: 2, speaking: "SASL_PLAINTEXT",
+            kafka + [
+                "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.audience=apus",
+                "sasl.oauthbearer.jwks.endpoint.url=\(issuer.url)/keys",
+                "sasl.mechanism.inter.broker.protocol=OAUTHBEARER",
+                "sasl.mechanism.controller.protocol=OAUTHBEARER",
+            ])
+        let login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER", endpoint]
+        // On a busy machine the broker may get the issuer's keys only at a later attempt.
+        try await settle { try await failure(cluster, login + kafka) == nil }
+
+        func module(secret: String, _ trust: String = Self.trust) -> [String] {
+            let options = "clientId=app clientSecret=\(secret) scope=kafka \(trust)"
+            return login + ["sasl.jaas.config=\(Self.module) \(options);"]
+        }
+        #expect(try await failure(cluster, module(secret: "hush")) == nil)
+        let librdkafka = [
+            "sasl.oauthbearer.method=oidc", "sasl.oauthbearer.client.id=app",
+            "sasl.oauthbearer.client.secret=hush", "sasl.oauthbearer.scope=kafka",
+            "https.ca.location=\(IssuerFixture.certificates)/ca.pem",
+        ]
+        #expect(try await failure(cluster, login + librdkafka) == nil)
+
+        let mistakes = [
+            (module(secret: "hush2"), "401, expected 200; check the client id"),
+            (module(secret: "hush", ""), "an option in sasl.jaas.config"),
+            (login, "clientId and clientSecret"),
+        ]
+        for (settings, advice) in mistakes {
+            let errors = try #require(try await failure(cluster, settings))
+            #expect(errors.contains(advice) && !errors.contains("hush"), "\(errors)")
+        }
+        #expect(!cluster.log.all.contains { $0.contains("hush") })
     }
 }

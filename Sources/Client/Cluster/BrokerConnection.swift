@@ -23,6 +23,8 @@ struct BrokerConnection: Sendable {
         to endpoint: Endpoint, _ configuration: ClusterConfiguration, network: any Network,
         loop: any EventLoop, world: World, timeoutMilliseconds: Int64
     ) async throws -> BrokerConnection {
+        try await configuration.tokens?.prepare(
+            network, loop, world.clock, timeoutMilliseconds: timeoutMilliseconds)
         let channel = try await RequestChannel.open(
             to: endpoint, clientID: configuration.clientID, tls: configuration.tls,
             network: network, loop: loop,

@@ -17,7 +17,9 @@ extension ClusterConfiguration {
             try settings.time("socket.connection.setup.timeout.ms") ?? connectMilliseconds
         let kind = try settings.securityProtocol()
         tls = kind.hasSuffix("SSL") ? try TLSContext(settings.tls()) : nil
-        credentials = kind.hasPrefix("SASL") ? try settings.credentials() : nil
+        tokens = kind.hasPrefix("SASL") ? try settings.tokenClient() : nil
+        credentials =
+            kind.hasPrefix("SASL") ? try tokens?.credentials ?? settings.credentials() : nil
     }
 }
 
@@ -28,6 +30,8 @@ private struct ClientSettings {
         "ssl.certificate.location": "ssl.keystore.location",
         "ssl.certificate.pem": "ssl.keystore.certificate.chain",
         "ssl.key.pem": "ssl.keystore.key", "sasl.mechanisms": "sasl.mechanism",
+        "sasl.oauthbearer.client.id": TokenRequest.idSetting,
+        "sasl.oauthbearer.client.secret": TokenRequest.secretSetting,
     ]
     private static let securityNames =
         librdkafkaNames.keys.sorted() + librdkafkaNames.values.sorted() + [
@@ -35,7 +39,8 @@ private struct ClientSettings {
             "ssl.key.password", "ssl.key.location",
             "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.endpoint.identification.algorithm",
             "sasl.jaas.config", "sasl.username", "sasl.password",
-            "sasl.oauthbearer.token.endpoint.url",
+            "sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.method",
+            TokenRequest.scopeSetting, TokenRequest.encodingSetting,
         ]
 
     private var values: [String: String] = [:]
@@ -110,6 +115,14 @@ private struct ClientSettings {
 
     // MARK: Logins
 
+    /// nil unless tokens come from an issuer.
+    func tokenClient() throws -> TokenClient? {
+        guard self["sasl.mechanism"]?.uppercased() == "OAUTHBEARER",
+            let url = self["sasl.oauthbearer.token.endpoint.url"], !url.hasPrefix("file:")
+        else { return nil }
+        return try TokenClient(url: url, files: files) { self[$0] }
+    }
+
     func credentials() throws -> ClientCredentials {
         let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
         guard let mechanism = try choice("sasl.mechanism", among: mechanisms) else {
@@ -121,7 +134,7 @@ private struct ClientSettings {
             return try ClientCredentials(mechanism: mechanism, jaasConfig: module, token: token)
         }
         if mechanism == "OAUTHBEARER" {
-            guard let token else { throw Self.noTokenFile }
+            guard let token else { throw Self.noToken }
             return ClientCredentials(token: token)
         }
         guard let user = self["sasl.username"], let password = self["sasl.password"] else {
@@ -130,14 +143,15 @@ private struct ClientSettings {
         return try ClientCredentials(mechanism: mechanism, user: user, password: Secret(password))
     }
 
-    private static let noTokenFile = ClientError.invalid(
-        "tokens are read from a file; set sasl.oauthbearer.token.endpoint.url=file:/PATH")
+    private static let noToken = ClientError.invalid(
+        "set sasl.oauthbearer.token.endpoint.url=file:/PATH for a token in a file, "
+            + "or to the URL of the issuer's token endpoint")
 
     /// Reads the file at each login, so that another program can renew the token.
     private func tokenSource() throws -> ClientCredentials.TokenSource? {
         guard let url = self["sasl.oauthbearer.token.endpoint.url"] else { return nil }
         guard let scheme = ["file://", "file:"].first(where: { url.hasPrefix($0) }) else {
-            throw Self.noTokenFile
+            return nil
         }
         let path = String(url.dropFirst(scheme.count))
         return { [files] () throws(LoginRefused) in

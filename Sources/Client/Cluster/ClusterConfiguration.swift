@@ -21,6 +21,8 @@ package struct ClusterConfiguration: Sendable {
     var tls: TLSContext?
     /// nil for no login. Set by `apply`.
     var credentials: ClientCredentials?
+    /// nil unless the credentials are tokens from an issuer. Set by `apply`.
+    var tokens: TokenClient?
 
     package init(servers: BootstrapServers) { self.servers = servers }
 }

@@ -39,5 +39,14 @@ package struct HTTPAddress: Hashable, Sendable {
 /// Why a document was not fetched, as a sentence for the operator.
 package struct HTTPFailure: Error, Sendable, CustomStringConvertible {
     package let description: String
-    init(_ description: String) { self.description = description }
+    /// The response's status, if that is the reason.
+    let status: Int?
+
+    init(_ description: String, status: Int? = nil) {
+        self.description = description
+        self.status = status
+    }
+
+    /// False if the server has refused the request itself, so that asking again is useless.
+    package var mayPass: Bool { status.map { $0 >= 500 || $0 == 408 || $0 == 429 } ?? true }
 }

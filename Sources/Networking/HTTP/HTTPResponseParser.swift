@@ -1,4 +1,5 @@
-/// Reads the response to one GET (RFC 9112), in whatever pieces it comes. Only status 200 counts.
+/// Reads the response to one request (RFC 9112), in whatever pieces it comes. The status must be
+/// 200 or 201.
 ///
 /// Keeps at most one line and the body. Both are bounded, and so is the head as a whole.
 package struct HTTPResponseParser {
@@ -90,10 +91,10 @@ package struct HTTPResponseParser {
         }
         switch status {
         case 100..<200: return .interimFields
-        case 200: return .fields(.close)
+        case 200, 201: return .fields(.close)
         case 300..<400:
-            throw HTTPFailure("status \(status): redirects are not followed, use the final address")
-        default: throw HTTPFailure("status \(status), expected 200")
+            throw HTTPFailure("status \(status): redirects are not followed, use the final address", status: status)
+        default: throw HTTPFailure("status \(status), expected 200", status: status)
         }
     }
 

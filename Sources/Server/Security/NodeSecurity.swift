@@ -2,7 +2,6 @@ internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
-internal import Synchronization
 
 /// What a node asks of those who connect, and what it shows to other nodes. Made once, before anything listens.
 final class NodeSecurity: Sendable {
@@ -53,7 +52,7 @@ final class NodeSecurity: Sendable {
         }
         for peer in addresses.peerListeners
         where addresses.securityProtocol(of: peer.name).asksForLogin {
-            do { logins[peer.name] = try NodeLogin(at: peer, values, world.files) } catch {
+            do { logins[peer.name] = try NodeLogin(at: peer, values, world, network) } catch {
                 throw .network(
                     "this node cannot log in at listener \(peer.name) of others: \(error)")
             }
@@ -152,7 +151,7 @@ final class NodeSecurity: Sendable {
             certificates.reload(feed.image.layers(of: configuration).values)
             for issuer in issuers { issuer.refresh() }
             for token in tokens {
-                do { try token.reload() } catch {
+                do { try token.renew() } catch {
                     peerLog.write(.error, at: loop.now, "this node keeps its old token: \(error)")
                 }
             }
@@ -163,51 +162,5 @@ final class NodeSecurity: Sendable {
                 if !world.background.submit(to: .maintenance, look) { watch(feed, on: loop) }
             }
         }
-    }
-}
-
-/// What this node logs in with at one listener of the others.
-private struct NodeLogin: Sendable {
-    let credentials: ClientCredentials
-    let token: TokenFile?
-
-    init(at peer: PeerListener, _ values: ConfigurationValues, _ files: any FileSystem) throws {
-        let mechanism = values.optionalText(peer.mechanismKey) ?? ""
-        func text(_ setting: String) -> String {
-            values.text(setting, of: peer.name, for: mechanism) ?? ""
-        }
-        guard mechanism == "OAUTHBEARER" else {
-            credentials = try ClientCredentials(
-                mechanism: mechanism, jaasConfig: text("sasl.jaas.config"))
-            token = nil
-            return
-        }
-        let key = "sasl.oauthbearer.token.endpoint.url"
-        guard let path = ConfigurationText.path(ofFileURL: text(key)) else {
-            throw LoginRefused("set \(key) to file:///PATH, a file that holds a current token")
-        }
-        let token = try TokenFile(path, files)
-        credentials = ClientCredentials { token.current }
-        self.token = token
-    }
-}
-
-/// A token that somebody else renews. Kept in memory, since logins run on event loops.
-private final class TokenFile: Sendable {
-    private let path: String
-    private let files: any FileSystem
-    private let token = Mutex(Secret([]))
-
-    init(_ path: String, _ files: any FileSystem) throws(FileError) {
-        self.path = path
-        self.files = files
-        try reload()
-    }
-
-    var current: Secret { token.withLock { $0 } }
-
-    func reload() throws(FileError) {
-        let text = try files.readText(path, limit: 64 << 10)
-        token.withLock { $0 = Secret(text.trimmed) }
     }
 }

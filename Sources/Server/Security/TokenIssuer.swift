@@ -12,7 +12,7 @@ internal import Synchronization
 final class TokenIssuer: Sendable {
     private enum Source {
         case file(String)
-        case server(HTTPAddress, TLSContext?)
+        case server(IssuerEndpoint)
     }
 
     private struct State {
@@ -55,9 +55,8 @@ final class TokenIssuer: Sendable {
                 jwks: world.files.readAll(path, limit: SigningKeys.byteLimit))
             state.withLock { $0.keys = keys }
         } else {
-            let address = try HTTPAddress(url)
-            source = .server(
-                address, address.isEncrypted ? try TLSContext(TLSSettings(isServer: false)) : nil)
+            let module = try values.tokenModule(of: listener)
+            source = .server(try IssuerEndpoint(url, files: world.files) { module?.option($0) })
             _ = network.wait { load(then: $0) }
         }
     }
@@ -84,9 +83,9 @@ final class TokenIssuer: Sendable {
         case .file(let path):
             use { try world.files.readAll(path, limit: SigningKeys.byteLimit) }
             done()
-        case .server(let address, let tls):
-            network.get(
-                address, tls: tls, on: network.loops[0], byteLimit: SigningKeys.byteLimit,
+        case .server(let issuer):
+            issuer.request(
+                over: network, on: network.loops[0], byteLimit: SigningKeys.byteLimit,
                 timeoutMilliseconds: Self.pauseMilliseconds
             ) { [self] document in
                 let isTaken = world.background.submit(to: .lookup) { [self] in

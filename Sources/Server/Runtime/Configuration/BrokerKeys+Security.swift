@@ -164,8 +164,23 @@ extension ConfigurationKey {
             "The token claim that holds the user's name."),
         .init(
             "sasl.oauthbearer.token.endpoint.url", .string, default: nil, .low,
-            "The token that this node uses to authenticate to other nodes, as file:///PATH. Reloaded when it changes."
+            """
+            Where this node gets its token for other nodes: the issuer's https or http token \
+            endpoint, or file:///PATH, which is reloaded when it changes.
+            """),
+        .init(
+            "sasl.oauthbearer.client.credentials.client.id", .string, default: nil, .low,
+            "This node's client id at the token endpoint. If not set, clientId in sasl.jaas.config."
         ),
+        .init(
+            "sasl.oauthbearer.client.credentials.client.secret", .password, default: nil, .low,
+            "The secret for that client id. If not set, clientSecret in sasl.jaas.config."),
+        .init(
+            "sasl.oauthbearer.scope", .string, default: nil, .low,
+            "The scope that this node asks for. If not set, scope in sasl.jaas.config."),
+        .init(
+            "sasl.oauthbearer.header.urlencode", .boolean, default: "false", .low,
+            "Whether the client id, the secret and the scope are URL-encoded for the issuer."),
         .init(
             "sasl.server.callback.handler.class", .string, default: nil,
             limit: .oneOf([
