@@ -157,7 +157,9 @@ private struct ClientSettings {
         return { [files] () throws(LoginRefused) in
             do {
                 return Secret(
-                    try files.readAll(path, limit: 1 << 20).array.filter { $0 > UInt8(ascii: " ") })
+                    try files.readText(path, limit: 1 << 20).string.utf8.filter {
+                        $0 > UInt8(ascii: " ")
+                    })
             } catch {
                 throw LoginRefused("\(error)")
             }

@@ -93,7 +93,9 @@ package struct HTTPResponseParser {
         case 100..<200: return .interimFields
         case 200, 201: return .fields(.close)
         case 300..<400:
-            throw HTTPFailure("status \(status): redirects are not followed, use the final address", status: status)
+            throw HTTPFailure(
+                "status \(status): redirects are not followed, use the final address",
+                status: status)
         default: throw HTTPFailure("status \(status), expected 200", status: status)
         }
     }

@@ -22,7 +22,8 @@ extension Network {
     ///   - timeoutMilliseconds: for everything, from looking up the name to the last byte.
     ///   - completion: called once, on `loop`, unless the loop has ended.
     package func get(
-        _ address: HTTPAddress, posting form: HTTPForm? = nil, tls: TLSContext?, on loop: any EventLoop, byteLimit: Int,
+        _ address: HTTPAddress, posting form: HTTPForm? = nil, tls: TLSContext?,
+        on loop: any EventLoop, byteLimit: Int,
         timeoutMilliseconds: Int64,
         completion: @escaping @Sendable (Result<Bytes, HTTPFailure>) -> Void
     ) {

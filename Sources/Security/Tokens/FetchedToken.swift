@@ -65,7 +65,8 @@ package final class FetchedToken: Sendable {
         let claimed = Self.milliseconds(Self.claims(of: token)?["exp"]).map {
             $0 - clock.wall().rawValue
         }
-        let lifetime = max([stated, claimed].compactMap { $0 }.min() ?? Self.assumedMilliseconds, 0)
+        let lifetime = max(
+            [stated, claimed].compactMap { $0 }.min() ?? Self.assumedMilliseconds, 0)
         let now = clock.monotonic()
         state.withLock {
             $0 = State(
