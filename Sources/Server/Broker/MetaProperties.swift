@@ -139,7 +139,7 @@ extension MetaProperties {
     /// Makes the files that are missing or damaged, all of one cluster and of this node. They are on
     /// disk when this returns.
     ///
-    /// A file that is made anew gives its directory a new id, unless the metadata log is in there and
+    /// A file that is recreated gives its directory a new id, unless the metadata log is in there and
     /// remembers the old one. Nothing is lost by that: the replicas that are found in the directory are
     /// assigned to the new id.
     ///
@@ -187,7 +187,7 @@ extension MetaProperties {
     /// Writes the directory's file where there is none, or no sound one, or one without an id. Returns
     /// the directory's id.
     ///
-    /// `self` is what a file has that is made anew, but for the id.
+    /// `self` is what a file has that is recreated, but for the id.
     private func complete(
         _ found: Found, in directory: String, _ world: World
     ) throws(FileError) -> UUID128 {

@@ -10,7 +10,7 @@ internal import Synchronization
 /// else of it runs. Controllers may found one (`FoundingMachine`); a broker asks them.
 ///
 /// What is decided is written in this order: the first voters, then the cluster's id. So a directory with
-/// the id is complete, and one without it begins anew.
+/// the id is complete, and one without it starts over.
 struct ClusterSearch {
     let configuration: BrokerConfiguration
     let world: World
