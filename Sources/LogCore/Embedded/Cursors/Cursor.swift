@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import Synchronization
 
 /// A named reader's progress: in each partition, the offset of the record that it wants next. It is
