@@ -17,11 +17,14 @@ package struct AccessRules: Equatable, Sendable {
     private var rangeCount = 0
     /// How long prefixes are, and how many patterns have that length: only these are looked for.
     private var prefixLengths: [Int: Int] = [:]
+    /// How many rules are limited to a host or a range.
+    private var hostCount = 0
     /// Changes whenever a rule is added or removed: the sum of their ids, which are random.
     private(set) var digest: UInt64 = 0
 
     package var isEmpty: Bool { byPattern.isEmpty }
     var hasRanges: Bool { rangeCount > 0 }
+    var hasHosts: Bool { hostCount > 0 }
 
     /// Ascending by pattern, then by whom they are for.
     package var all: [Entry] { Self.sorted(zip(byID.keys, byID.values).map { ($0, $1) }) }
@@ -138,6 +141,7 @@ package struct AccessRules: Equatable, Sendable {
         byID[id] = rule
         digest &+= id.high ^ id.low
         if rule.range != nil { rangeCount += 1 }
+        if rule.host != AccessRule.anyHost { hostCount += 1 }
         let isKnown: Void? = byPattern.update(rule.pattern) {
             $0[rule.principal, default: [:]][id] = rule
         }
@@ -151,6 +155,7 @@ package struct AccessRules: Equatable, Sendable {
         byID[id] = nil
         digest &-= id.high ^ id.low
         if rule.range != nil { rangeCount -= 1 }
+        if rule.host != AccessRule.anyHost { hostCount -= 1 }
         let pattern = rule.pattern
         byPattern.update(pattern) { rules in
             rules[rule.principal]?[id] = nil
@@ -204,6 +209,11 @@ package final class Access: Sendable {
             ?? policy.allowsWithoutRules
         if !isAllowed { denial.withLock { $0 = Denial(wish: wish, resource: resource) } }
         return isAllowed
+    }
+
+    /// Another client's rights under the same ACLs.
+    func of(_ principal: Principal, from host: String) -> Access {
+        Access(of: principal, from: host, by: policy, in: image)
     }
 
     /// The last thing to which `allows` said no.

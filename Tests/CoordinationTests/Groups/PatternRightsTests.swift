@@ -46,6 +46,66 @@ struct PatternRightsTests {
         #expect(alice.count == 2)
     }
 
+    /// Alice may describe t1 and t2, and Bob only t1.
+    private func unequalMembers() throws -> (alice: ConsumerClient, bob: ConsumerClient) {
+        try allow("alice", "*", id: 1)
+        try allow("bob", "t1", id: 2)
+        return (
+            world.consumer("alice", topics: nil) { $0.pattern = "t.*" },
+            world.consumer("bob", topics: nil) { $0.pattern = "t.*" }
+        )
+    }
+
+    /// Lets both catch up. Bob's heartbeat comes first, and never hands him a hidden topic.
+    private func settle(_ alice: inout ConsumerClient, _ bob: inout ConsumerClient) throws {
+        for _ in 0..<4 {
+            world.pass(milliseconds: 10_000)
+            try heartbeat(&bob)
+            #expect(bob.count == bob.count(of: world.id(of: "t1")))
+            try heartbeat(&alice)
+        }
+    }
+
+    @Test("each subscriber gets what it may describe, whoever joins first", arguments: [true, false])
+    func unequalRights(isAliceFirst: Bool) throws {
+        var (alice, bob) = try unequalMembers()
+        if isAliceFirst { try heartbeat(&alice) }
+        try settle(&alice, &bob)
+        #expect([alice.count, bob.count] == [2, 1])
+        try world.create("t3", 8)
+        try settle(&alice, &bob)
+        #expect([alice.count, bob.count] == [10, 1])
+        _ = try alice.leave(world)
+        try heartbeat(&bob)
+        #expect(bob.count == 1)
+    }
+
+    @Test("a restart and an unrelated ACL or topic start no rebalance")
+    func steady() throws {
+        var (alice, bob) = try unequalMembers()
+        try heartbeat(&alice)
+        try settle(&alice, &bob)
+        let epoch = alice.epoch
+        try world.restart()
+        try settle(&alice, &bob)
+        try allow("carol", "t2", id: 3)
+        try world.create("v", 1)
+        try settle(&alice, &bob)
+        #expect([alice.epoch, bob.epoch] == [epoch, epoch])
+        #expect([alice.count, bob.count] == [2, 1])
+    }
+
+    @Test("a new right to a topic that the pattern already has is used")
+    func gain() throws {
+        var (alice, bob) = try unequalMembers()
+        try settle(&alice, &bob)
+        _ = try alice.leave(world)
+        try heartbeat(&bob)
+        try allow("bob", "t2", id: 3)
+        try heartbeat(&bob)
+        #expect(bob.count == 3)
+    }
+
     @Test("the rights of a member without the pattern do not count, also after a restart")
     func otherMember() throws {
         try allow("alice", "t1", id: 1)

@@ -19,9 +19,12 @@ extension ConsumerGroup {
     }
 
     /// Makes the target for the group's epoch, and writes what differs from the last one.
-    func assign(_ context: ConsumerContext, _ draft: inout ConsumerDraft) {
+    func assign(
+        by rights: [ExactString: SubscriberRights], _ context: ConsumerContext,
+        _ draft: inout ConsumerDraft
+    ) {
         let image = draft.image
-        let problem = AssignmentProblem(image)
+        let problem = AssignmentProblem(image, rights)
         let assigned = assignor(of: image, context.settings).assign(problem)
         for (member, target) in zip(problem.members, assigned)
         where image.targets[member.id] != target {
@@ -48,14 +51,14 @@ extension ConsumerGroup {
 }
 
 extension AssignmentProblem {
-    fileprivate init(_ image: ConsumerGroupImage) {
+    fileprivate init(_ image: ConsumerGroupImage, _ rights: [ExactString: SubscriberRights]) {
         var counts: [TopicID: Int32] = [:]
         for topic in image.topics.values { counts[topic.id] = topic.partitionCount }
         var members: [Member] = []
         members.reserveCapacity(image.members.count)
         var previous: (profile: ConsumerProfile, topics: [TopicID])?
         for member in image.members.values {
-            let topics: [TopicID]
+            var topics: [TopicID]
             // Members of a group mostly read the same: then the array is shared, too.
             if let previous, previous.profile.reads(sameAs: member.profile) {
                 topics = previous.topics
@@ -63,6 +66,10 @@ extension AssignmentProblem {
                 topics = image.topicNames(of: member.profile)
                     .compactMap { image.topics[$0]?.id }.sorted()
                 previous = (member.profile, topics)
+            }
+            if let names = rights[member.id]?.hidden, !names.isEmpty {
+                let hidden = Set(names.compactMap { image.topics[$0]?.id })
+                topics.removeAll(where: hidden.contains)
             }
             members.append(
                 Member(

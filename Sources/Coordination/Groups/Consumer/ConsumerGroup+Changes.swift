@@ -38,19 +38,29 @@ extension ConsumerGroup {
         }
         var followUp = ConsumerFollowUp(heard: change.member)
         let mustLook = isChanged || seenTopics != context.cluster.topicsChanged
-        if mustLook || hasDuePattern(for: change.profile, context) {
+        let hasNewRights = bringsNewRights(change, isChanged: isChanged, context)
+        if mustLook || hasNewRights || hasDuePattern(for: change.profile, context) {
             let written = draft.records.count
-            followUp.check = matchPatterns(for: change.profile, context, &draft)
+            followUp.check = matchPatterns(for: change, hasNewRights: hasNewRights, context, &draft)
             let hasNewMatches = draft.records.count > written
             let isDifferent = (mustLook || hasNewMatches) && updateTopics(context, &draft)
             if isChanged || hasNewMatches || isDifferent {
                 draft.write(.consumerGroup(id, epoch: draft.image.epoch.next))
             }
         }
+        followUp.rights = currentRights(of: change, in: draft.image, context)
+        let isOutdated =
+            followUp.rights.map { isTargetOutdated(of: change.member, by: $0, in: draft.image) }
+            ?? false
+        if isOutdated, draft.image.epoch == draft.image.assignmentEpoch {
+            draft.write(.consumerGroup(id, epoch: draft.image.epoch.next))
+        }
         if draft.image.epoch > draft.image.assignmentEpoch,
-            isTimeToAssign(draft.image, hasResubscribed: hasResubscribed, context)
+            isTimeToAssign(draft.image, hasResubscribed: hasResubscribed || isOutdated, context)
         {
-            assign(context, &draft)
+            var rights = rights
+            rights[change.member] = followUp.rights
+            assign(by: rights, context, &draft)
             followUp.hasAssigned = true
         }
         let state = draft.image.members[change.member]?.state ?? .joining

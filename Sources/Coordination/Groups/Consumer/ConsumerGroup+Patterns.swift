@@ -26,8 +26,8 @@ enum PatternState: Sendable {
 /// Subscriptions by pattern. A heartbeat spends one slice of work on them. What takes longer goes to
 /// the shard's `PatternSearches`. Meanwhile a pattern keeps the topics that it has; a new one has none.
 ///
-/// With an authorizer, a pattern matches only the topics that a subscriber may describe. As in Kafka,
-/// the subscribers of one pattern share the result, and the one whose heartbeat finds it due decides.
+/// With an authorizer, a pattern matches only the topics that a subscriber may describe: see
+/// `SubscriberRights`.
 extension ConsumerGroup {
     /// Throws for a pattern that is not valid, or that its first search found too expensive.
     func checkPattern(_ text: String, isNew: Bool, _ context: ConsumerContext) throws(Refusal) {
@@ -53,18 +53,19 @@ extension ConsumerGroup {
 
     /// Writes what new and due patterns match, as far as that is known, and forgets unused ones.
     func matchPatterns(
-        for member: ConsumerProfile, _ context: ConsumerContext, _ draft: inout ConsumerDraft
+        for change: ConsumerChange, hasNewRights: Bool, _ context: ConsumerContext,
+        _ draft: inout ConsumerDraft
     ) -> ConsumerTopicCheck {
         draft.forgetUnusedPatterns()
         var check = ConsumerTopicCheck(topics: context.cluster.topicsChanged)
         var budget = PatternSearch.slice
         for pattern in draft.image.usedPatterns.sortedTexts {
             let (known, state) = (draft.image.patterns[pattern]?.topics, patternStates[pattern])
-            guard context.mayMatch(pattern, for: member) else {
+            guard context.mayMatch(pattern, for: change.profile) else {
                 check.patterns[pattern] = state ?? .waiting(since: check.topics)
                 continue
             }
-            if known != nil, state?.isDue(context) == false {
+            if known != nil, !hasNewRights, state?.isDue(context) == false {
                 check.patterns[pattern] = state
                 continue
             }
@@ -76,10 +77,13 @@ extension ConsumerGroup {
                 check.searches.append(pattern)
                 continue
             }
-            if let topics = context.visibleTopics(of: result.outcome), topics != known {
-                let resolved = ConsumerGroupImage.ResolvedPattern(
-                    topics: topics, version: result.topicsChanged, time: context.now.wall)
-                draft.write(.consumerGroup(id, pattern: pattern, resolved: resolved))
+            if case .topics(let all) = result.outcome {
+                let topics = visible(all, of: pattern, to: change.member, in: draft.image, context)
+                if topics != known {
+                    let resolved = ConsumerGroupImage.ResolvedPattern(
+                        topics: topics, version: result.topicsChanged, time: context.now.wall)
+                    draft.write(.consumerGroup(id, pattern: pattern, resolved: resolved))
+                }
             }
             // A pattern that has become too expensive keeps its topics. A new one is refused.
             if draft.image.patterns[pattern] != nil {
@@ -118,12 +122,6 @@ extension ConsumerContext {
     fileprivate func mayMatch(_ pattern: String, for member: ConsumerProfile) -> Bool {
         member.classic == nil
             && (access == nil || member.subscription.pattern?.exact == pattern.exact)
-    }
-
-    fileprivate func visibleTopics(of outcome: PatternSearch.Outcome) -> [String]? {
-        guard case .topics(let topics) = outcome else { return nil }
-        guard let access else { return topics }
-        return topics.filter { access.allows(.describe, .topic($0)) }
     }
 }
 

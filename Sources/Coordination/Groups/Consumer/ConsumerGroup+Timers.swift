@@ -36,11 +36,15 @@ struct MemberDeadlines: Sendable {
 extension ConsumerGroup {
     /// What follows a decision, once its records are replayed.
     mutating func follow(_ up: ConsumerFollowUp, _ step: inout GroupStep) {
-        for member in up.gone where image.members[member] == nil { forget(member, &step) }
+        for member in up.gone where image.members[member] == nil {
+            forget(member, &step)
+            rights[member] = nil
+        }
         if let check = up.check { note(check) }
         if up.hasAssigned { assignedAt = step.now.monotonic }
         if up.isConversion { activate(&step) }
         guard let member = up.heard else { return }
+        if up.rights != nil || !rights.isEmpty { rights[member] = up.rights }
         keepAlive(member, &step)
         if up.mustSync, let timeout = image.members[member]?.profile.rebalanceTimeout {
             let end = step.now.monotonic.adding(milliseconds: Int64(timeout))

@@ -26,6 +26,8 @@ struct ConsumerGroup: Sendable {
     /// The last change of the cluster's topics that `image.topics` was compared with.
     private(set) var seenTopics: Offset?
     private(set) var patternStates: [ExactString: PatternState] = [:]
+    /// Of the members with a pattern, where there is an authorizer.
+    var rights: [ExactString: SubscriberRights] = [:]
     /// When the target was made; nil: before this coordinator.
     var assignedAt: MonotonicTime?
 
@@ -66,6 +68,8 @@ struct ConsumerDecision<Response> {
 struct ConsumerFollowUp: Sendable {
     /// The member that was heard of.
     var heard: String?
+    /// Its rights, if it has a pattern and there is an authorizer.
+    var rights: SubscriberRights?
     /// Members that are out, or go on under another id.
     var gone: [String] = []
     var check: ConsumerTopicCheck?
