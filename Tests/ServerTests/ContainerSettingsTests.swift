@@ -33,6 +33,16 @@ struct ContainerSettingsTests {
         #expect(try fixture.load().configuration.listeners.map(\.description) == listeners)
     }
 
+    @Test("an advertised port in a file or an argument leaves the broker at 9092")
+    func advertisedInFile() throws {
+        let setting = "advertised.listeners=PLAINTEXT://localhost:29092"
+        let fixture = try ContainerFixture()
+        let overridden = try fixture.load("--override", setting).configuration
+        #expect(overridden.listeners.map(\.description) == ["PLAINTEXT://:9092"])
+        try fixture.write(setting, to: "server.properties")
+        #expect(try fixture.load().configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
+    }
+
     @Test("underscores stand for dots, underscores and dashes")
     func names() {
         #expect(ContainerSettings.key(of: "KAFKA_A_B__C___D____E") == "a.b_c-d-.e")

@@ -35,7 +35,10 @@ struct ContainerSettings: Sendable {
         var own = try plainSettings(&warnings)
         let secrets = try secretSettings(beside: GivenSettings(file + own), &warnings)
         own = own.replacing(secrets)
-        let defaults = defaults(for: GivenSettings(file + own + overrides), hasFile: !file.isEmpty)
+        let defaults = defaults(
+            for: GivenSettings(file + own + overrides),
+            advertised: GivenSettings(own).listeners("advertised.listeners"),
+            hasFile: !file.isEmpty)
         // Nodes with different listeners often share one list of variables.
         let listeners =
             GivenSettings(file + own + defaults + overrides).listenerNames
@@ -144,13 +147,15 @@ struct ContainerSettings: Sendable {
         return settings
     }
 
-    private func defaults(for given: GivenSettings, hasFile: Bool) -> [Property] {
+    /// - Parameter advertised: those of the variable. Kafka's image derives no listeners from a file's.
+    private func defaults(
+        for given: GivenSettings, advertised: [Listener], hasFile: Bool
+    ) -> [Property] {
         var settings: [(String, String)] = []
         if given["log.dirs"] == nil, given["log.dir"] == nil {
             settings.append(("log.dirs", paths.data))
         }
         guard given["listeners"] == nil else { return Self.properties(settings) }
-        let advertised = given.listeners("advertised.listeners")
         if advertised.isEmpty {
             settings.append(("listeners", "PLAINTEXT://:9092"))
         } else {
