@@ -28,6 +28,14 @@ struct KafkaScriptTests {
         await desk("kafka-topics.sh --delete --topic a.b --if-exists")
     }
 
+    @Test("the Kelvin sign does not name the topic K")
+    func exactName() async throws {
+        let desk = try Desk()
+        await desk("kafka-topics.sh --create --topic K")
+        #expect(await desk.run("kafka-topics.sh --delete --topic \u{212A}").code == .failed)
+        #expect(await desk("kafka-topics.sh --list") == ["K"])
+    }
+
     @Test("health checks print what Kafka's scripts print")
     func healthChecks() async throws {
         let desk = try Desk()

@@ -95,7 +95,7 @@ struct TopicsScript: ClusterCommand {
     /// The selected topics. As in Kafka, it is an error if none of the named ones exists.
     private func topics(_ session: ClusterSession) async throws -> [ClusterMetadata.Topic] {
         let topics = try await session.cluster.describe(topics: nil, by: session.deadline).topics
-            .filter { names?.contains($0.name) ?? true }
+            .filter { names?.contains(exactly: $0.name) ?? true }
             .filter { !$0.isInternal || !options.has("--exclude-internal") }
         if topics.isEmpty, let name = names?.first, action != .list, !options.has("--if-exists") {
             throw ClientError.missing(.topic(name))
