@@ -40,7 +40,8 @@ struct ContainerSettingsTests {
         let overridden = try fixture.load("--override", setting).configuration
         #expect(overridden.listeners.map(\.description) == ["PLAINTEXT://:9092"])
         try fixture.write(setting, to: "server.properties")
-        #expect(try fixture.load().configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
+        #expect(
+            try fixture.load().configuration.listeners.map(\.description) == ["PLAINTEXT://:9092"])
     }
 
     @Test("underscores stand for dots, underscores and dashes")

@@ -66,7 +66,8 @@ struct PatternRightsTests {
         }
     }
 
-    @Test("each subscriber gets what it may describe, whoever joins first", arguments: [true, false])
+    @Test(
+        "each subscriber gets what it may describe, whoever joins first", arguments: [true, false])
     func unequalRights(isAliceFirst: Bool) throws {
         var (alice, bob) = try unequalMembers()
         if isAliceFirst { try heartbeat(&alice) }
