@@ -47,6 +47,12 @@ import Testing
         get throws { try store("Stores/rsa.jks", Self.jksPassword, key: "key-pass") }
     }
 
+    @Test("PEM may end with a NUL")
+    func pemWithNUL() throws {
+        let trusted = Store(content: Bytes(try text("Stores/root.pem") + "\0"))
+        try expectExchange(server(rsa), client(trusting: trusted))
+    }
+
     // MARK: JKS
 
     @Test("a JKS key with its own password is shown with its intermediate authority")

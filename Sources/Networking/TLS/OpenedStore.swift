@@ -68,7 +68,9 @@ internal import CApusPlatform
     }
 
     private static func blocks(of content: Bytes) throws(TLSUnavailable) -> [PEMBlock] {
-        try PEMBlock.all(in: TypedText(content)?.string ?? "")
+        // Some tools end PEM with a NUL, which `TypedText` does not take for text.
+        try PEMBlock.all(
+            in: TypedText(content)?.string ?? String(decoding: content.array, as: UTF8.self))
     }
 
     private func addJKS(_ store: TLSSettings.Store) throws(TLSUnavailable) {
