@@ -13,7 +13,4 @@ extension String {
         }
         return true
     }
-
-    /// Equality by bytes, for names that grant something: to `==` the Kelvin sign is a K.
-    public func isSpelt(as other: String) -> Bool { utf8.elementsEqual(other.utf8) }
 }

@@ -6,7 +6,7 @@ internal import ApusPrimitives
 ///         username="admin" password="secret" user_admin="secret" user_alice="hers";
 public struct LoginModule: Sendable {
     public let className: String
-    private let options: [String: Secret]
+    private let options: [ExactString: Secret]
 
     /// The name and password that this node logs in with.
     public var ownLogin: PlainLogin? {
@@ -27,18 +27,12 @@ public struct LoginModule: Sendable {
         let prefix = "extension_"
         return options.reduce(into: [:]) { found, option in
             guard option.key.hasPrefix(prefix) else { return }
-            found[String(option.key.dropFirst(prefix.count))] = option.value
+            found[String(option.key.text.dropFirst(prefix.count))] = option.value
         }
     }
 
     /// The password of a client, for PLAIN.
-    public func password(of user: String) -> Secret? {
-        let name = "user_" + user
-        guard let index = options.index(forKey: name), options[index].key.isSpelt(as: name) else {
-            return nil
-        }
-        return options[index].value
-    }
+    public func password(of user: String) -> Secret? { options["user_" + user] }
 
     /// - Throws: a sentence that holds no secret.
     public init(_ text: String) throws(LoginRefused) {
@@ -48,7 +42,7 @@ public struct LoginModule: Sendable {
         guard ["required", "requisite", "sufficient", "optional"].contains(flag.lowercased()) else {
             throw LoginRefused("'required' is expected after the login module's class")
         }
-        var options: [String: Secret] = [:]
+        var options: [ExactString: Secret] = [:]
         while let part = parts.popFirst() {
             guard case .word(let key) = part, case .equals? = parts.popFirst(),
                 case .word(let value)? = parts.popFirst()

@@ -55,7 +55,7 @@ package struct SigningKeys: Sendable {
         _ signature: [UInt8], of message: [UInt8], _ algorithm: SignatureAlgorithm, keyID: String?
     ) throws(TokenRefused) {
         let candidates = keys.filter { key in
-            if let keyID, key.id != keyID { return false }
+            if let keyID, key.id?.exact != keyID.exact { return false }
             if let only = key.algorithm, only != algorithm.name { return false }
             return key.publicKey.curve == algorithm.curve
         }

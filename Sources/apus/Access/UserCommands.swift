@@ -97,7 +97,7 @@ struct UserSet: ClusterCommand {
     private func readPassword(_ session: ClusterSession) async throws -> String {
         if file == nil, session.shell.ask != nil {
             guard let first = session.ask("New password: ", hidesAnswer: true) else { return "" }
-            if first == session.ask("Once more: ", hidesAnswer: true) { return first }
+            if first.exact == session.ask("Once more: ", hidesAnswer: true)?.exact { return first }
             throw ClientError.invalid("the two passwords differ; try again")
         }
         defer { session.restartTimeout() }
@@ -152,7 +152,7 @@ struct UserDelete: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let found = try await session.admin.credentials().filter {
-            $0.user == user && mechanisms.contains($0.mechanism)
+            $0.user.exact == user.exact && mechanisms.contains($0.mechanism)
         }
         if found.isEmpty {
             throw ClientError.invalid(
