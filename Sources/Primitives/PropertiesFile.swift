@@ -25,8 +25,18 @@ package enum PropertiesFile {
     ) -> (properties: [Property], problems: [String]) {
         var properties: [Property] = []
         var problems: [String] = []
+        var isInPEM = false
         for line in logicalLines(Array(text.utf16)) {
             let origin = "\(name):\(line.number)"
+            // The lines of a private key must not become keys, which messages repeat.
+            let wasInPEM = isInPEM
+            isInPEM = endsInPEM(line.units) ?? wasInPEM
+            if wasInPEM { continue }
+            if isInPEM {
+                problems.append(
+                    "\(origin): PEM without its END line: end each line but the last with a backslash"
+                )
+            }
             let (key, value) = split(line.units)
             guard let key = unescape(key), let value = unescape(value) else {
                 problems.append("\(origin): \\u needs four hexadecimal digits after it")
@@ -39,6 +49,15 @@ package enum PropertiesFile {
             properties.append(Property(key: key, value: value, origin: origin))
         }
         return (properties, problems)
+    }
+
+    /// Whether the line's last PEM marker is BEGIN; nil if it has no marker.
+    private static func endsInPEM(_ line: [UInt16]) -> Bool? {
+        for index in line.indices.reversed() where line[index] == Unit.dash {
+            if line[index...].starts(with: "-----BEGIN ".utf16) { return true }
+            if line[index...].starts(with: "-----END ".utf16) { return false }
+        }
+        return nil
     }
 
     private struct LogicalLine {
@@ -155,6 +174,7 @@ package enum PropertiesFile {
         static let lineFeed: UInt16 = 0x0a
         static let carriageReturn: UInt16 = 0x0d
         static let backslash = UInt16(UInt8(ascii: "\\"))
+        static let dash = UInt16(UInt8(ascii: "-"))
         static let hash = UInt16(UInt8(ascii: "#"))
         static let bang = UInt16(UInt8(ascii: "!"))
     }

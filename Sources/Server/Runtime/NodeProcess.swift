@@ -39,15 +39,23 @@ package enum NodeProcess {
     /// Overwrites passwords among the arguments, which `ps` and the head of a core file show.
     private static func hideSecrets() {
         for (index, argument) in CommandLine.arguments.enumerated() {
-            let setting = argument.trimmingPrefix("--override=")
-            let name = ConfigurationText.trim(String(setting.prefix { $0 != "=" }))
-            guard ConfigurationKey.broker(name)?.isSensitive == true else { continue }
-            let kept = argument.utf8.count - setting.drop { $0 != "=" }.dropFirst().utf8.count
+            guard let kept = startOfSecret(in: argument) else { continue }
             // Writes within the argument's own bytes. `CommandLine.arguments` is a copy.
             guard let text = unsafe CommandLine.unsafeArgv[index] else { continue }
             let count = unsafe strlen(text) - kept
             if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
         }
+    }
+
+    /// The byte at which an argument's value starts, if the argument sets a secret.
+    package static func startOfSecret(in argument: String) -> Int? {
+        let setting = argument.trimmingPrefix("--override=").utf8
+        guard let equals = setting.firstIndex(of: UInt8(ascii: "=")) else { return nil }
+        let name = ConfigurationText.trim(String(decoding: setting[..<equals], as: UTF8.self))
+        guard ConfigurationKey.broker(name)?.isSensitive ?? KnownKeys.isSecret(name) else {
+            return nil
+        }
+        return argument.utf8.count - setting[equals...].count + 1
     }
 
     private static func serve(

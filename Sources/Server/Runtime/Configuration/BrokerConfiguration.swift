@@ -178,9 +178,8 @@ package struct BrokerConfiguration: Sendable {
         if values.string("authorizer.class.name").isEmpty { return nil }
         var policy = AccessPolicy()
         policy.superUsers = Set(
-            values.string("super.users").split(separator: ";").compactMap {
-                Principal(ConfigurationText.trim(String($0)))
-            })
+            ConfigurationText.list(values.string("super.users"), separator: ";")
+                .compactMap { Principal($0) })
         policy.allowsWithoutRules = values.bool("allow.everyone.if.no.acl.found")
         return policy
     }

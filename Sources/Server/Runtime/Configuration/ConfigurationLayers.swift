@@ -128,5 +128,5 @@ struct ConfigurationValues {
         return value
     }
 
-    func list(_ name: String) -> [String] { text(name).map(ConfigurationText.list) ?? [] }
+    func list(_ name: String) -> [String] { ConfigurationText.list(text(name) ?? "") }
 }

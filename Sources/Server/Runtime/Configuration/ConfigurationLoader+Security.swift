@@ -32,8 +32,7 @@ extension ConfigurationLoader {
         if isSet(user) != isSet(password) {
             refuse(user, password, because: "\(user) and \(password) must be set together")
         }
-        let users = values.string("super.users").split(separator: ";")
-        for user in users.map({ ConfigurationText.trim(String($0)) })
+        for user in ConfigurationText.list(values.string("super.users"), separator: ";")
         where !user.isEmpty && Principal(user) == nil {
             refuse("super.users", because: "super.users: \"\(user)\" is not of the form User:name")
         }

@@ -21,9 +21,11 @@ enum ConfigurationText {
     }
 
     /// The elements between commas, trimmed; none for an empty text.
-    static func list(_ text: String) -> [String] {
+    static func list(_ text: String, separator: Unicode.Scalar = ",") -> [String] {
         if trim(text).isEmpty { return [] }
-        return text.split(separator: ",", omittingEmptySubsequences: false).map { trim(String($0)) }
+        // By scalars, because a separator can form one character with its neighbour.
+        return text.unicodeScalars.split(separator: separator, omittingEmptySubsequences: false)
+            .map { trim(String($0)) }
     }
 
     /// An entry of a map, `key:value`, with both parts trimmed. The last colon counts, because the key may
