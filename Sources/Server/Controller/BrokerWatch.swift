@@ -21,7 +21,7 @@ final class BrokerWatch: @unchecked Sendable {
         var connection: (any Connection)?
         var wasReached = false
         var connected: MonotonicTime?
-        /// Connections that ended within a second, one after another.
+        /// Consecutive connections that ended within a second, or were refused before the first one.
         var shortOnes = 0
         var refusals = 0
     }
@@ -81,6 +81,7 @@ final class BrokerWatch: @unchecked Sendable {
             makeHandler: { [self] connection in
                 if watched[id]?.epoch == epoch {
                     watched[id]?.connection = connection
+                    if watched[id]?.wasReached == false { watched[id]?.shortOnes = 0 }
                     watched[id]?.wasReached = true
                     watched[id]?.connected = loop.now
                     watched[id]?.refusals = 0
@@ -118,6 +119,10 @@ final class BrokerWatch: @unchecked Sendable {
             watched[id]?.refusals += 1
             if one.refusals + 1 < Self.refusalsOfGone { pause = Self.pause }
             if one.refusals + 1 == Self.refusalsOfGone { gone(id, epoch) }
+        } else if case .refused = error {
+            // A broker listens only once it is unfenced. Until it is reached, its death costs a whole session.
+            watched[id]?.shortOnes += 1
+            pause = min(Self.pause << Int64(min(one.shortOnes, 10)), Self.longPause)
         }
         connect(id, epoch, after: pause)
     }

@@ -22,6 +22,27 @@ struct SilentNodeTests {
         }
     }
 
+    @Test("a broker that dies soon after its start is fenced long before its session ends")
+    func earlyDeath() throws {
+        let field = try ControllerField()
+        let node = field.node(try field.activeController() % 3 + 1)
+        let id = BrokerID(Int32(node.id))
+        var quickCount = 0
+        for _ in 0..<10 {
+            try field.settle()
+            try field.scene.pass(milliseconds: 1000)
+            node.kill()
+            let killed = field.scene.agenda.now
+            try field.scene.within(15_000, "the broker is fenced") {
+                field.scene.nodes.image?.broker(id)?.isFenced == true
+            }
+            if field.scene.agenda.now.milliseconds(since: killed) < 1000 { quickCount += 1 }
+            node.start()
+        }
+        // The simulator loses some resets of a dead process. Then only the session's end tells.
+        #expect(quickCount >= 6)
+    }
+
     @Test("while one voter is silent, a failed Fetch of another does not cost an election")
     func failedFetch() throws {
         let cluster = QuorumCluster(seed: 1, voters: 3)
