@@ -65,7 +65,7 @@ struct AnswerBoundsTests {
             DescribeConfigsHandler(
                 view: CurrentView(
                     ClusterView(image: image, settings: configuration, replicas: LocalReplicas())),
-                broker: configuration, entryLimit: 10))
+                broker: configuration, entryLimit: 13))
         var request = DescribeConfigsRequest()
         request.resources = ["a", "b", "c"].map { name in
             var resource = DescribeConfigsRequest.DescribeConfigsResource()
@@ -75,12 +75,12 @@ struct AnswerBoundsTests {
             return resource
         }
         let client = try fixture.connect()
-        #expect(try client.call(request).results.map(\.configs.count) == [2, 2, 2])
+        #expect(try client.call(request).results.map(\.configs.count) == [3, 3, 3])
         request.resources.append(.init())
         request.resources.append(.init())
         request.resources[4].resourceName = "x"
         try client.send(request, version: 4)
         #expect(client.isClosedByPeer())
-        #expect(fixture.log.all.contains { $0.contains("more than 10 resources and settings") })
+        #expect(fixture.log.all.contains { $0.contains("more than 13 resources and settings") })
     }
 }
