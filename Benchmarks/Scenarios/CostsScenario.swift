@@ -29,7 +29,7 @@ struct CostsScenario: Scenario {
             case .transaction: [351_000, 130, 17_500]
             case .append: [6300, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
-            case .read: [7750, 5.1, 8800]
+            case .read: [7150, 5.1, 8800]
             }
         }
 
