@@ -36,6 +36,8 @@ final class QuorumCluster: Scene, @unchecked Sendable {
     var crashesAtMilestones = 0
     /// What requests from outside the quorum came to.
     var outcomes: [QuorumTicket: ErrorCode] = [:]
+    /// The voters that requests from outside the quorum asked to remove.
+    var removals: [QuorumTicket: BrokerID] = [:]
     /// The voters by configuration; empty where they are in the log.
     let configured: VoterSet
     private var lastTicket: UInt64 = 1 << 32
@@ -262,6 +264,7 @@ extension QuorumCluster {
     func ask(_ request: QuorumRequest, of id: BrokerID) -> QuorumTicket {
         lastTicket += 1
         let ticket = QuorumTicket(lastTicket)
+        if case .removeVoter(let voter) = request { removals[ticket] = voter.id }
         step(id, .request(ticket, request))
         return ticket
     }

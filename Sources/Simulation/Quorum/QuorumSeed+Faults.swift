@@ -129,7 +129,13 @@ extension QuorumCluster {
     /// Whether most of the voters keep their disks without this node's.
     func canSpareDisk(of id: BrokerID) -> Bool {
         // Where ids alone vote, a lost disk is a broken promise.
-        configured.count == 0 && canSpare(id)
+        guard configured.count == 0, canSpare(id) else { return false }
+        // A removal that a leader has accepted may be in no log yet. The smaller set needs a majority too.
+        return removals.allSatisfy { ticket, removed in
+            outcomes[ticket] != nil
+                || hasMajority(
+                    of: Set(nodes.values.filter { $0.id != id }.map(\.replica)), without: removed)
+        }
     }
 
     /// Whether the others can go on while this node is away.
@@ -148,9 +154,11 @@ extension QuorumCluster {
         }
     }
 
-    private func hasMajority(of present: Set<QuorumReplica>) -> Bool {
+    private func hasMajority(of present: Set<QuorumReplica>, without removed: BrokerID = .none)
+        -> Bool
+    {
         nodes.values.allSatisfy { node in
-            let voters = node.disk.log(configured: configured).voters.current
+            let voters = node.disk.log(configured: configured).voters.current.without(removed)
             let count = voters.voters.count { voter in
                 present.contains { voters.voter(for: $0) == voter }
             }
