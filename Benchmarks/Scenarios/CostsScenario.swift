@@ -103,6 +103,7 @@ struct CostsScenario: Scenario {
             "transaction.state.log.num.partitions=1",
         ]
         let broker = try Served(bench.spawnBroker(in: directory, settings, under: tool))
+        try waitForReserve(in: directory)
         let client = KafkaClient(socket: try broker.connect())
         if operation == .transaction {
             try client.createTopic("t", partitions: 10)
@@ -142,6 +143,17 @@ struct CostsScenario: Scenario {
             }
         }
         try broker.stop()
+    }
+
+    /// A broker writes the reserve of its metadata log shortly after its start. That costs as much as
+    /// hundreds of requests, so it must be in every run, the short ones too.
+    private func waitForReserve(in directory: String) throws(BenchmarkFailed) {
+        let path = directory + "/data/__cluster_metadata-0/apus-reserve"
+        for _ in 0..<6000 {
+            if (try? PosixFileSystem().attributes(path))?.size ?? 0 > 0 { return }
+            pause(milliseconds: 20)
+        }
+        throw BenchmarkFailed("\(path) was not written")
     }
 
     /// Reads the next answer. A refusal would be cheap.
