@@ -141,8 +141,9 @@ final class ClusterProducer: @unchecked Sendable {
             let log = StoredLog("/data/\(history.name)", on: node.content)
             found[BrokerID(Int32(node.id))] = log.batches.first { $0.start == offset }
         }
-        let original = found[leader]
-        return Set(found.filter { $0.value == original }.keys)
+        // The leader may have lost its own copy to a power cut while its response was on the way.
+        let original = found[leader] ?? found.min { $0.key < $1.key }?.value
+        return Set(found.filter { $0.value == original }.keys).union([leader])
     }
 
     private func answered(
