@@ -30,6 +30,9 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
     private static let latency: ClosedRange<Int64> = 10...3000
     private static let busyLatency: ClosedRange<Int64> = 3000...300_000
     private static let busyPercent = 3
+    /// Milliseconds for which a job keeps its thread at most. A job that runs whole is charged for a slow
+    /// disk from start to end, so a large write would otherwise outlast the fault by minutes.
+    private static let longestJob: Int64 = 20_000
 
     package init(
         agenda: Agenda, lifetime: Lifetime, limit: Int = 1000, sharedThreads: Int? = nil
@@ -76,7 +79,9 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         }
         let end = agenda.clock.onOwnTime { if !lifetime.hasEnded { job() } }
         if lifetime.diskHang.takeStall() { return lifetime.diskHang.wait { [self] in ended(lane) } }
-        agenda.at(end) { [self] in ended(lane) }
+        agenda.at(min(end, agenda.now.adding(milliseconds: Self.longestJob))) { [self] in
+            ended(lane)
+        }
     }
 
     private func beginInParts(_ job: @escaping Agenda.Job, _ lane: Int) {
