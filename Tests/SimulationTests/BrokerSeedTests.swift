@@ -14,19 +14,15 @@ struct BrokerSeedTests {
 
     @Test("a seed does the same again, to the last line of its trace", arguments: [3])
     func repeatable(seed: UInt64) throws {
-        let first = try traced(seed)
-        let second = try traced(seed)
-        #expect(first.fingerprint == second.fingerprint)
-        let difference = zip(first.lines, second.lines).first { $0 != $1 }
-        #expect(difference == nil)
-        #expect(first.lines.count == second.lines.count)
+        #expect(try isRepeatable { try traced(seed) })
     }
 
-    private func traced(_ seed: UInt64) throws -> (fingerprint: UInt64, lines: [String]) {
+    /// The lines of the trace, then the fingerprint.
+    private func traced(_ seed: UInt64) throws -> [String] {
         let lines = Mutex<[String]>([])
         let outcome = try BrokerSeed(seed: seed) { line in lines.withLock { $0.append(line) } }
             .run()
-        return (outcome.fingerprint, lines.withLock { $0 })
+        return lines.withLock { $0 } + ["fingerprint \(outcome.fingerprint)"]
     }
 
     /// What was acknowledged is gone, or is something else.

@@ -5,11 +5,12 @@ import Testing
 struct BusySeedTests {
     @Test("whoever wants little gets it soon, whatever others do", arguments: 1...3)
     func legal(seed: UInt64) throws {
-        // The language's runtime keeps tables of its own, which grow with the first run and would be charged.
-        _ = try BusySeed(seed: seed).run()
-        let first = try BusySeed(seed: seed).run()
-        #expect(first.batches > 0)
-        #expect(try BusySeed(seed: seed).run().fingerprint == first.fingerprint, "it is repeated")
+        let isRepeated = try isRepeatable {
+            let outcome = try BusySeed(seed: seed).run()
+            #expect(outcome.batches > 0)
+            return outcome.fingerprint
+        }
+        #expect(isRepeated)
     }
 
     /// What is noticed of a server that does too much at once, one of these.

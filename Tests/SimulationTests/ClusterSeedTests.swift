@@ -5,9 +5,12 @@ import Testing
 struct ClusterSeedTests {
     @Test("what clients are promised is kept, whatever goes wrong, and a run can be repeated")
     func legal() throws {
-        let first = try ClusterSeed(seed: 1).run()
-        #expect(first.batches > 0)
-        #expect(try ClusterSeed(seed: 1).run().fingerprint == first.fingerprint)
+        let isRepeated = try isRepeatable {
+            let outcome = try ClusterSeed(seed: 1).run()
+            #expect(outcome.batches > 0)
+            return outcome.fingerprint
+        }
+        #expect(isRepeated)
     }
 
     /// Where random runs find it out soon, with a seed that did; `BrokenReplicationTests` has the others.
