@@ -1,0 +1,74 @@
+internal import Glibc
+internal import Synchronization
+
+/// One call of `Guarded.withLock`.
+public struct LockUse: Sendable, CustomStringConvertible {
+    /// Identifies the lock while it exists. It differs from run to run.
+    public let address: Int
+    public let rank: LockRank
+    public let file: StaticString
+    public let line: UInt
+
+    public var description: String { "the \(rank) lock at \(file):\(line)" }
+}
+
+/// Decides when a thread gets a lock. Only the simulator has one.
+public protocol LockScheduler: AnyObject {
+    /// Returns when the lock is free and the calling thread may take it.
+    func willLock(_ use: LockUse, holding held: [LockUse])
+    /// Called instead of stopping the process.
+    func lockOrderBroken(_ message: String)
+}
+
+/// The `Guarded` locks that one thread holds. Only that thread changes it.
+public final class HeldLocks {
+    /// Outermost first.
+    public private(set) var locks: [LockUse] = []
+    public var scheduler: (any LockScheduler)?
+
+    #if DEBUG
+    private static let checksNewLocks = Atomic(true)
+    #else
+    private static let checksNewLocks = Atomic(false)
+    #endif
+
+    @usableFromInline static var isChecked: Bool { checksNewLocks.load(ordering: .relaxed) }
+
+    /// Checks every lock that is created from now on, also in a release build.
+    public static func startChecking() { checksNewLocks.store(true, ordering: .relaxed) }
+
+    /// Each thread's value is a retained `HeldLocks`, which is released when the thread ends.
+    private static let key: pthread_key_t = {
+        var key = pthread_key_t()
+        let code = unsafe pthread_key_create(&key) { value in
+            if let value = unsafe value { unsafe Unmanaged<HeldLocks>.fromOpaque(value).release() }
+        }
+        precondition(code == 0, "no thread-local storage is left")
+        return key
+    }()
+
+    /// Those of the calling thread.
+    public static var current: HeldLocks {
+        if let value = unsafe pthread_getspecific(key) {
+            return unsafe Unmanaged<HeldLocks>.fromOpaque(value).takeUnretainedValue()
+        }
+        let held = HeldLocks()
+        unsafe pthread_setspecific(key, Unmanaged.passRetained(held).toOpaque())
+        return held
+    }
+
+    @usableFromInline static func willLock(
+        _ address: Int, _ rank: LockRank, _ file: StaticString, _ line: UInt
+    ) {
+        let (held, use) = (current, LockUse(address: address, rank: rank, file: file, line: line))
+        if let innermost = held.locks.last, innermost.rank >= rank {
+            let message = "lock order: \(use) is taken under \(innermost)"
+            guard let scheduler = held.scheduler else { preconditionFailure(message) }
+            scheduler.lockOrderBroken(message)
+        }
+        held.scheduler?.willLock(use, holding: held.locks)
+        held.locks.append(use)
+    }
+
+    @usableFromInline static func didUnlock() { current.locks.removeLast() }
+}
