@@ -3,7 +3,7 @@ package import ApusPrimitives
 // What the server knows of the network. The epoll form is in `Posix/`; a simulator gives another.
 
 /// One thread that runs jobs, timers and the connections given to it, one thing at a time.
-package protocol EventLoop: AnyObject, Sendable {
+package protocol EventLoop: JobLoop {
     /// The time at which the current turn began. Read off the loop, it is the clock's own time.
     var now: MonotonicTime { get }
     /// Whether the caller runs on this loop.
