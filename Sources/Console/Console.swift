@@ -38,11 +38,7 @@ package final class Console: Sendable {
     /// A `HandlerFactory`.
     package func makeHandler(_ connection: any Connection) -> any ConnectionHandler {
         connections.add(connection)?.close("too many connections to the console")
-        return ConsoleConnection(connection, console: self)
-    }
-
-    func release(_ connection: any Connection) {
-        connections.remove(connection)
+        return HTTPConnection(connection, service: self, clock: world.clock)
     }
 
     /// Calls `reply` once, on any thread.
@@ -130,4 +126,21 @@ package final class Console: Sendable {
 extension HTTPRequest {
     /// Not a cookie: a browser would send that to every other port of the host, too.
     fileprivate var token: String { fields["apus-session"] ?? "" }
+}
+
+extension Console: HTTPService {
+    package static let bodyLimit = 1 << 20
+
+    package func respond(
+        to request: HTTPRequest, on connection: any Connection,
+        _ completion: @escaping @Sendable (HTTPResponse) -> Void
+    ) {
+        answer(request, from: connection.peerAddress) { completion($0.response) }
+    }
+
+    package func response(to refusal: HTTPRefusal, on _: any Connection) -> HTTPResponse? {
+        refusal.status == .requestTimeout ? nil : Reply(refusal).response
+    }
+
+    package func closed(_ connection: any Connection) { connections.remove(connection) }
 }

@@ -9,10 +9,10 @@ struct Reply: Sendable {
     /// Directives of the Content-Security-Policy that allow something. Only the page has any.
     var allowances = ""
 
-    func head(keepsAlive: Bool, at now: Timestamp) -> Bytes {
-        var head = HTTPResponseHead(
-            status: status, contentType: type, body: .length(body.count), keepsAlive: keepsAlive)
-        head.fields = [
+    /// With the security headers.
+    var response: HTTPResponse {
+        var response = HTTPResponse(status, contentType: type, body: body)
+        response.fields = [
             """
             Content-Security-Policy: default-src 'none'; base-uri 'none'; form-action 'none'; \
             frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; \
@@ -21,9 +21,7 @@ struct Reply: Sendable {
             "X-Content-Type-Options: nosniff", "Cross-Origin-Resource-Policy: same-origin",
             "Cross-Origin-Opener-Policy: same-origin",
         ]
-        var writer = ByteWriter()
-        head.encode(at: now, into: &writer)
-        return writer.finish()
+        return response
     }
 }
 

@@ -64,7 +64,7 @@ struct Fixture {
 
     /// nil while there is no answer.
     func send(_ line: String, _ body: Bytes = .empty) -> Reply? {
-        var parser = HTTPRequestParser(bodyLimit: ConsoleConnection.bodyLimit)
+        var parser = HTTPRequestParser(bodyLimit: Console.bodyLimit)
         let head = fields.map { "\($0): \($1)\r\n" }.joined()
         parser.append(Bytes("\(line) HTTP/1.1\r\n\(head)Content-Length: \(body.count)\r\n\r\n"))
         parser.append(body)

@@ -16,7 +16,8 @@ struct SafetyTests {
         let script = try #require(
             reply.body.text?.split(separator: #"<script type="module">"#).last)
         let hash = Base64.encode(SHA2.sha256.digest(Array(script.utf8.dropLast("</script>".count))))
-        let head = try #require(reply.head(keepsAlive: true, at: Timestamp(0)).text)
+        let head = try #require(
+            reply.response.head(.known(reply.body.count), keepsAlive: true, at: Timestamp(0)).text)
         #expect(
             head.contains("default-src 'none';") && head.contains("script-src 'sha256-\(hash)';"))
     }

@@ -1,61 +1,60 @@
 package import ApusPrimitives
 
-/// The head of an answer, and how its body is told from what follows.
-package struct HTTPResponseHead: Sendable {
-    package enum Body: Sendable {
-        /// So many bytes; the answer to HEAD tells the number and leaves them out.
-        case length(Int)
-        /// Pieces of which each tells its length, the last of them empty.
+/// A response body that is produced piece by piece, so that a long one is never in memory as a whole.
+package protocol HTTPBodyStream: Sendable {
+    var isAtEnd: Bool { get }
+    /// About `limit` bytes; fewer only at the end.
+    mutating func nextPiece(limit: Int) -> Bytes
+}
+
+/// The response to one HTTP request. The body is not sent in response to HEAD.
+package struct HTTPResponse: Sendable {
+    /// What the head says about the length of the body.
+    package enum Length: Sendable {
+        case known(Int)
         case chunked
-        /// All that comes until the connection ends.
-        case untilClose
-        /// The answer to HEAD where nobody has counted the bytes.
+        /// The body ends with the connection, or is left out.
         case unknown
     }
 
-    var status: HTTPStatus
-    var contentType: String
-    var body: Body
-    /// Whether another request may follow.
-    var keepsAlive: Bool
-    /// Methods that would have been right.
-    var allow: String?
+    package var status: HTTPStatus
+    package var contentType: String
+    package var body: Bytes
+    /// Takes the place of `body`.
+    package var stream: (any HTTPBodyStream)?
+    /// For a response to HEAD whose body was not produced.
+    package var omitsLength = false
     /// Further lines of the form "Name: value". Nothing from a request belongs in them.
     package var fields: [String] = []
 
-    package init(
-        status: HTTPStatus, contentType: String, body: Body, keepsAlive: Bool, allow: String? = nil
-    ) {
+    package init(_ status: HTTPStatus, contentType: String, body: Bytes = .empty) {
         self.status = status
         self.contentType = contentType
         self.body = body
-        self.keepsAlive = keepsAlive
-        self.allow = allow
     }
 
-    package func encode(at now: Timestamp, into writer: inout ByteWriter) {
+    package func head(_ length: Length, keepsAlive: Bool, at now: Timestamp) -> Bytes {
         var text = "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n"
         text += "Date: \(HTTPDate.text(now))\r\nContent-Type: \(contentType)\r\n"
-        switch body {
-        case .length(let count): text += "Content-Length: \(count)\r\n"
+        switch length {
+        case .known(let count): text += "Content-Length: \(count)\r\n"
         case .chunked: text += "Transfer-Encoding: chunked\r\n"
-        case .untilClose, .unknown: break
+        case .unknown: break
         }
         for field in fields { text += field + "\r\n" }
-        if let allow { text += "Allow: \(allow)\r\n" }
         text += "Cache-Control: no-store\r\n"
-        // Said in both cases: a client that speaks HTTP/1.0 counts on the opposite of the others.
+        // Sent in both cases, because HTTP/1.0 and HTTP/1.1 have opposite defaults.
         text += "Connection: \(keepsAlive ? "keep-alive" : "close")\r\n\r\n"
-        writer.write(raw: Bytes(text))
+        return Bytes(text)
     }
 }
 
 /// Pieces of a body whose length nobody knows beforehand (RFC 9112, 7.1).
-package enum HTTPChunk {
-    package static let end = Bytes("0\r\n\r\n")
+enum HTTPChunk {
+    static let end = Bytes("0\r\n\r\n")
 
     /// Nothing for no content: an empty piece would be the last one.
-    package static func pieces(_ content: Bytes) -> [Payload] {
+    static func pieces(_ content: Bytes) -> [Payload] {
         if content.isEmpty { return [] }
         return [
             .bytes(Bytes(String(content.count, radix: 16) + "\r\n")), .bytes(content),

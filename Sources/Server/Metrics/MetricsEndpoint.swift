@@ -21,15 +21,13 @@ final class MetricsEndpoint: Sendable {
 
     private let state = Mutex(Phase.starting)
     private let connections = NewestConnections(limit: connectionLimit)
-    let world: World
+    private let world: World
     private let peerLog: RateLimitedLog
 
     init(world: World) {
         self.world = world
         peerLog = RateLimitedLog(world.log)
     }
-
-    var phase: Phase { state.withLock { $0 } }
 
     /// Opens the listener; returns where it listens.
     func listen(on listener: Listener, _ network: any Network, tls: TLSContext?)
@@ -40,8 +38,6 @@ final class MetricsEndpoint: Sendable {
         options.connection.framing = .none
         options.connection.tls = tls
         options.connection.idleMilliseconds = Self.idleMilliseconds
-        // The next request is read when the one before has its answer.
-        options.connection.outstandingReplies = 1
         let open = try network.listen(
             on: Endpoint(host: listener.host, port: listener.port), name: listener.name,
             options: options
@@ -53,7 +49,7 @@ final class MetricsEndpoint: Sendable {
                         + "ones are open")
                 oldest.close("too many connections for metrics")
             }
-            return MetricsConnection(connection, endpoint: self)
+            return HTTPConnection(connection, service: self, clock: world.clock)
         }
         world.log(.info, "metrics at \(tls == nil ? "http" : "https")://\(open.endpoint)/metrics")
         return open.endpoint
@@ -63,11 +59,60 @@ final class MetricsEndpoint: Sendable {
     func serve(_ source: any MetricsSource) { state.withLock { $0 = .serving(source) } }
 
     func stop() { state.withLock { $0 = .stopping } }
+}
 
-    func release(_ connection: any Connection) { connections.remove(connection) }
+extension MetricsEndpoint: HTTPService {
+    static let bodyLimit = 0
 
-    func refuse(_ peer: String, _ refusal: HTTPRefusal, at now: MonotonicTime) {
+    func respond(
+        to request: HTTPRequest, on _: any Connection,
+        _ completion: @escaping @Sendable (HTTPResponse) -> Void
+    ) {
+        guard ["/metrics", "/healthz"].contains(request.path) else {
+            return completion(.line(.notFound, "There is nothing here: try /metrics or /healthz."))
+        }
+        guard ["GET", "HEAD"].contains(request.method) else {
+            var response = HTTPResponse.line(.methodNotAllowed, "Only GET and HEAD are supported.")
+            response.fields = ["Allow: GET, HEAD"]
+            return completion(response)
+        }
+        switch state.withLock({ $0 }) {
+        case .starting: completion(.line(.unavailable, "The node is starting."))
+        case .stopping: completion(.line(.unavailable, "The node is stopping."))
+        case .serving where request.path == "/metrics" && request.method == "HEAD":
+            completion(.scrape(nil))
+        case .serving(let source) where request.path == "/metrics":
+            source.gather { exposition in
+                completion(
+                    exposition.map { .scrape($0) }
+                        ?? .line(.unavailable, "The background queue is full."))
+            }
+        case .serving(let source) where source.isHealthy: completion(.line(.ok, "ok"))
+        case .serving: completion(.line(.unavailable, "No log directory can be used."))
+        }
+    }
+
+    func response(to refusal: HTTPRefusal, on connection: any Connection) -> HTTPResponse? {
         peerLog.write(
-            .warn, at: now, "closing the connection of \(peer) to metrics: \(refusal.sentence)")
+            .warn, at: connection.loop.now,
+            "closing the connection of \(connection.peer) to metrics: \(refusal.sentence)")
+        return .line(refusal.status, refusal.sentence)
+    }
+
+    func closed(_ connection: any Connection) { connections.remove(connection) }
+}
+
+extension Exposition: HTTPBodyStream {}
+
+extension HTTPResponse {
+    fileprivate static func line(_ status: HTTPStatus, _ sentence: String) -> HTTPResponse {
+        HTTPResponse(status, contentType: "text/plain; charset=utf-8", body: Bytes(sentence + "\n"))
+    }
+
+    /// - Parameter exposition: nil in response to HEAD.
+    fileprivate static func scrape(_ exposition: Exposition?) -> HTTPResponse {
+        var response = HTTPResponse(.ok, contentType: Exposition.contentType)
+        (response.stream, response.omitsLength) = (exposition, exposition == nil)
+        return response
     }
 }
