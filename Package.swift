@@ -63,21 +63,22 @@ let package = Package(
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform"]),
         module("Security", ["ApusPrimitives", "CApusPlatform"]),
-        module("Coordination", ["ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives"]),
         module(
             "Console",
             [
                 "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
                 "ApusPrimitives",
             ]),
-        module("Replication", ["ApusRecordFormat", "ApusPrimitives"]),
-        module(
-            "Server",
-            [
-                "ApusConsole", "ApusCoordination", "ApusReplication", "LogCore", "ApusWireProtocol",
-                "ApusNetworking", "ApusSecurity",
-                "ApusRecordFormat", "ApusPrimitives",
-            ]),
+
+        // The server's libraries. Each may also import what lies below those that it names.
+        module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
+        module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
+        module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
+        module("CoordinatorShards", ["ApusMetadata"]),
+        module("Coordination", ["ApusMetadata", "ApusPeers", "LogCore"]),
+        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "LogCore"]),
+        module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
+        module("Server", ["ApusRequests", "ApusConsole"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(
@@ -138,8 +139,8 @@ let package = Package(
         tests(
             "CoordinationTests",
             [
-                "ApusCoordination", "ApusWireProtocol", "ApusRecordFormat", "ApusPrimitives",
-                "CApusAllocations",
+                "ApusCoordination", "ApusCoordinatorShards", "ApusWireProtocol", "ApusRecordFormat",
+                "ApusPrimitives", "CApusAllocations",
             ],
             exclude: ["Quorum/Golden"]),
         tests(

@@ -1,6 +1,7 @@
 package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusServer
+internal import ApusSettings
 internal import Synchronization
 
 /// A broker in this process for tests that need one, on a port of its own, with its data in a directory

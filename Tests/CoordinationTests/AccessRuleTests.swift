@@ -1,6 +1,8 @@
-import ApusCoordination
+import ApusMetadata
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 @Suite("Access rules at the controller")
 struct AccessRuleTests {

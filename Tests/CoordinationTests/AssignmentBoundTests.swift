@@ -1,7 +1,9 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
+@testable import ApusMetadata
 
 @Suite("The size of directory assignments") struct AssignmentBoundTests {
     @Test("a replica that is named many times leads to one record")

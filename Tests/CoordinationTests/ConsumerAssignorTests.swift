@@ -1,7 +1,8 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
 
 @Suite("Server-side assignors")
 struct ConsumerAssignorTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
 
 @Suite("Patterns of topic names")
 struct ConsumerPatternTests {

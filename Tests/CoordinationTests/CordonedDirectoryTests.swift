@@ -4,6 +4,7 @@ import ApusWireProtocol
 import Testing
 
 @testable import ApusCoordination
+@testable import ApusMetadata
 
 @Suite("Cordoned log directories in the metadata (KIP-1066)")
 struct CordonedDirectoryTests {

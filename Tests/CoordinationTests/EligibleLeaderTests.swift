@@ -1,10 +1,11 @@
 import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
 @Suite("Replicas that are out of sync and miss nothing (KIP-966)") struct EligibleLeaderTests {
-    private static let feature = ControllerSettings.FeatureLevel(
+    private static let feature = FeatureLevel(
         name: "eligible.leader.replicas.version", level: 1)
 
     /// A topic `t` on three brokers, of which two must be in sync for acks=all.

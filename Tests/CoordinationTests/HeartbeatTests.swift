@@ -3,6 +3,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
+
 @Suite("Heartbeats") struct HeartbeatTests {
     private let node = BrokerID(7)
 

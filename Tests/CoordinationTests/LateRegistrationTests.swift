@@ -3,6 +3,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
+
 @Suite("Registrations that arrive late") struct LateRegistrationTests {
     /// The registration of a process that last saw broker 0 with this epoch.
     private func registration(_ incarnation: UInt64, seen: Int64) -> BrokerRegistrationRequest {

@@ -1,4 +1,5 @@
 import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
@@ -7,7 +8,7 @@ import Testing
     private static let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
 
     private func cluster(_ replicas: [Int32]) throws -> Scenario {
-        let feature = ControllerSettings.FeatureLevel(
+        let feature = FeatureLevel(
             name: "eligible.leader.replicas.version", level: 1)
         var cluster = try Scenario(
             brokers: 3, settings: ControllerSettings(initialFeatures: [feature]))

@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 @Suite("What changed in the metadata") struct MetadataChangesTests {
     @Test("of many topics only the one that a decision touches is named, and once")

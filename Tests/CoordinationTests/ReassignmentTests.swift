@@ -3,6 +3,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
+
 @Suite("Partitions that get other replicas") struct ReassignmentTests {
     /// Four brokers and a topic `t` with one partition on some of them.
     private func cluster(_ replicas: [Int32]) throws -> Scenario {

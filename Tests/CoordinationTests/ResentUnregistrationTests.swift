@@ -3,6 +3,7 @@ import ApusWireProtocol
 import Testing
 
 @testable import ApusCoordination
+@testable import ApusMetadata
 
 @Suite("UnregisterBroker that is sent again") struct ResentUnregistrationTests {
     @Test(

@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 extension Scenario {
     func partition(_ topic: String, _ index: Int32 = 0) throws -> PartitionImage {

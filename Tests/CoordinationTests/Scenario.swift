@@ -1,4 +1,5 @@
 import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Synchronization

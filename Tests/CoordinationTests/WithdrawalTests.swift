@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 @Suite("A broker that cannot use its disk")
 struct WithdrawalTests {

@@ -1,9 +1,11 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Dispatch
 import Testing
 
+@testable import ApusMetadata
+@testable import ApusReplication
+@testable import ApusRequests
 @testable import ApusServer
 
 /// Answers with the topics that the request names.

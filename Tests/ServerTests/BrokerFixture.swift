@@ -1,8 +1,11 @@
 import ApusNetworking
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusRequests
+@testable import ApusServer
+@testable import ApusSettings
 
 /// A broker of this process on a free port, with its data in a directory that goes with it.
 final class BrokerFixture {

@@ -1,4 +1,3 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
@@ -7,7 +6,10 @@ import LogCore
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
+@testable import ApusReplication
+@testable import ApusRequests
 
 @Suite("A broker's background work, at an awkward moment")
 struct BrokerUpkeepTests {

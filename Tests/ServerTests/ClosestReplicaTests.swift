@@ -2,8 +2,6 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusServer
-
 @Suite("Reading from the closest replica (KIP-392)", .serialized)
 struct ClosestReplicaTests {
     private let cluster: ClusterFixture

@@ -1,8 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import Foundation
 import Testing
 
+@testable import ApusServer
+@testable import ApusSettings
 @testable import apus
 
 extension ClusterFixture {

@@ -1,9 +1,11 @@
 import ApusNetworking
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Synchronization
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 /// Nodes of one cluster in this process, each broker and controller, on ports of the loopback that must
 /// be known before.

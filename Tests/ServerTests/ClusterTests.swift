@@ -1,8 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
 @testable import ApusServer
 
 @Suite("A cluster of three nodes", .serialized)

@@ -1,8 +1,10 @@
 import ApusPrimitives
-import ApusServer
 import ApusTestSupport
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 /// The broker compacts its topics in the background.
 @Suite struct CompactionTests {

@@ -1,6 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("The syntax of properties files")
 struct PropertiesFileTests {

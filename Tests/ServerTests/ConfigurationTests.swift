@@ -1,6 +1,7 @@
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusSettings
 
 /// What is wrong with the settings, in one text; empty when nothing is.
 private func problems(_ settings: [String: String]) -> String {
@@ -57,7 +58,7 @@ struct BrokerConfigurationTests {
         ])
     func listeners(text: String, name: String, host: String, port: UInt16) throws {
         let configuration = try BrokerConfiguration(["listeners": text])
-        #expect(configuration.listeners == [Listener(name: name, host: host, port: port)])
+        #expect(configuration.listeners == [ListenerAddress(name: name, host: host, port: port)])
     }
 
     @Test("a listener without a host is advertised under the machine's name")

@@ -4,6 +4,7 @@ import ApusSecurity
 import Synchronization
 
 @testable import ApusServer
+@testable import ApusSettings
 
 /// The files and variables of one container, in a temporary directory.
 final class ContainerFixture {

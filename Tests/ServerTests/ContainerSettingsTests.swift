@@ -1,9 +1,10 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusSecurity
 import Testing
 
+@testable import ApusMetadata
 @testable import ApusServer
+@testable import ApusSettings
 
 @Suite("A container's variables become settings")
 struct ContainerSettingsTests {

@@ -1,4 +1,3 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
@@ -6,6 +5,8 @@ import Dispatch
 import Synchronization
 import Testing
 
+@testable import ApusCoordination
+@testable import ApusMetadata
 @testable import ApusServer
 
 /// A controller whose driver the test calls directly.

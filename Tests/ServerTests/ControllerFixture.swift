@@ -1,7 +1,9 @@
 import ApusNetworking
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 /// A controller by itself in this process, on free ports, with its data in a directory that goes with it.
 final class ControllerFixture {

@@ -1,9 +1,11 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Synchronization
 import Testing
 
+@testable import ApusCoordination
+@testable import ApusMetadata
+@testable import ApusReplication
 @testable import ApusServer
 
 @Suite("Requests on their way to the controller") struct ControllerRequestTests {

@@ -1,8 +1,6 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusRecordFormat
-import ApusReplication
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
@@ -10,22 +8,34 @@ import LogCore
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
+@testable import ApusReplication
+@testable import ApusRequests
 
 /// Keeps each AlterPartition until the test answers it.
-private final class SlowController: ControllerAccess {
+private final class SlowController: ClusterControl {
     private typealias Answer = @Sendable (AlterPartitionResponse) -> Void
     private let calls = Mutex<[(request: AlterPartitionRequest, answer: Answer)]>([])
 
-    func call<Request: ControllerRequest>(
-        _ request: Request, from _: RequestOrigin,
-        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    let loop: any EventLoop
+    let newestImage = MetadataImage(clusterID: "")
+
+    init(loop: any EventLoop) { self.loop = loop }
+
+    func life(of _: BrokerID) -> BrokerLife? { nil }
+
+    func send(
+        _ request: AlterPartitionRequest,
+        _ completion: @escaping @Sendable (Result<AlterPartitionResponse, Refusal>) -> Void
     ) {
-        guard let request = request as? AlterPartitionRequest else { return }
-        calls.withLock {
-            $0.append((request, { if let own = $0 as? Request.Response { answer(.success(own)) } }))
-        }
+        calls.withLock { $0.append((request, { completion(.success($0)) })) }
     }
+
+    func send(
+        _: AssignReplicasToDirsRequest,
+        _: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
+    ) {}
 
     /// Answers the oldest. Returns who it wanted in sync.
     @discardableResult func answer(_ code: ErrorCode) throws -> [Int32] {
@@ -56,15 +66,15 @@ private struct AtOnce: BackgroundWork {
 final class CrossingTests {
     private let lone: LonePartition
     private let network: EventLoopGroup
-    private let controller = SlowController()
+    private let controller: SlowController
     private let proposals: InSyncProposals
     private var partition: Partition { lone.partition }
 
     init() throws {
         lone = try LonePartition()
         network = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
-        proposals = InSyncProposals(
-            own: BrokerID(1), ownEpoch: .none, controller: controller, loop: network.loops[0])
+        controller = SlowController(loop: network.loops[0])
+        proposals = InSyncProposals(own: BrokerID(1), ownEpoch: .none, cluster: controller)
     }
 
     deinit { network.shutdown(drainMilliseconds: 0) }

@@ -1,7 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("log.dir as a list, and a directory for the metadata log alone")
 struct DirectorySettingsTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
 
 @Suite("Checks that wait for their disk") struct DiskQueuesTests {
     @Test("a disk whose checks never end does not hold up another")

@@ -1,7 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
 
 @Suite("Features of a cluster", .serialized) struct FeatureTests {
     private func levels(_ client: TestClient) throws -> [String] {

@@ -1,9 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusServer
+@testable import ApusRequests
 
 @Suite("Fetch sessions (KIP-227)")
 struct FetchSessionTests {

@@ -1,10 +1,10 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import LogCore
 import Testing
 
-@testable import ApusServer
+@testable import ApusCoordination
+@testable import ApusMetadata
 
 @Suite("A node stops after it learned the epoch of a forced quorum, and before it fetched")
 struct ForcedEpochTests {

@@ -1,5 +1,4 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
 

@@ -1,7 +1,7 @@
 import ApusNetworking
 import ApusPrimitives
 
-@testable import ApusServer
+@testable import ApusRequests
 
 /// One handler on a port of its own, without a broker.
 final class HandlerFixture {

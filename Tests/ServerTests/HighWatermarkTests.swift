@@ -1,11 +1,11 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import LogCore
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusReplication
 
 @Suite("The high watermark of a log that nobody has used since the start")
 struct HighWatermarkTests {

@@ -1,7 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import Testing
 
+@testable import ApusServer
+@testable import ApusSettings
 @testable import apus
 
 @Suite("Stores and tokens with the settings that Kafka takes") struct KafkaSecurityFilesTests {

@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusMetadata
+@testable import ApusSettings
 
 @Suite("Settings files that were written for Kafka")
 struct KafkaSettingsTests {

@@ -1,4 +1,3 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
@@ -6,7 +5,9 @@ import LogCore
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusReplication
+@testable import ApusRequests
 
 @Suite("Requests that are under way when a partition changes hands")
 struct LeaderChangeTests {

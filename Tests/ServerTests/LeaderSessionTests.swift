@@ -1,9 +1,9 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
+@testable import ApusRequests
 
 /// What a follower tells its leader, and what a leader tells a follower.
 @Suite("Fetch sessions of followers (KIP-227)") struct LeaderSessionTests {

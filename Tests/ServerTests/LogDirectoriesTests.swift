@@ -1,9 +1,10 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import LogCore
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("Log directories that are missing, doubled or new")
 struct LogDirectoriesTests {

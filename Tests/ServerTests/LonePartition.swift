@@ -1,11 +1,11 @@
-import ApusCoordination
 import ApusPrimitives
-import ApusReplication
 import ApusWireProtocol
 import LogCore
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusReplication
+@testable import ApusSettings
 
 /// The partition "t-0" without a broker around it. Broker 1 leads it in epoch 5. Brokers 1 to 3 live.
 final class LonePartition {

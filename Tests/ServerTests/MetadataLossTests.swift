@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import LogCore
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("A metadata log that has lost records")
 struct MetadataLossTests {

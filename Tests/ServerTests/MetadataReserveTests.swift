@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusServer
+@testable import ApusCoordination
 
 @Suite("The reserve of the metadata log") struct MetadataReserveTests {
     @Test("its content gives a compressing file system nothing to save")

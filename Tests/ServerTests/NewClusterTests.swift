@@ -1,7 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
 
 @Suite("Nodes that nobody has formatted", .serialized)
 struct NewClusterTests {

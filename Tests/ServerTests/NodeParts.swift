@@ -1,10 +1,14 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
 import Synchronization
 
+@testable import ApusMetadata
+@testable import ApusPeers
+@testable import ApusReplication
+@testable import ApusRequests
 @testable import ApusServer
+@testable import ApusSettings
 
 /// Calls an observer with each text, on the thread that reports it.
 final class Hook: LogSink {
@@ -86,7 +90,7 @@ final class BrokerParts {
             damage: DamageWatch(configuration, view: view, network: peers, world: world, meter: nil)
         )
         publication = Publication(
-            partitions: partitions, coordinators: coordinators, log: world.log
+            partitions: partitions, observer: coordinators, log: world.log
         ) { _ in }
         try publish(Self.registrations)
     }

@@ -1,11 +1,13 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusPeers
+@testable import ApusReplication
+@testable import ApusSettings
 
 /// Records the options of each attempt to connect, and opens no socket.
 private final class RecordingNetwork: Network {

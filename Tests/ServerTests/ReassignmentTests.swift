@@ -1,7 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("Partitions that move between brokers", .serialized)
 struct ReassignmentTests {

@@ -1,9 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import Glibc
 import Testing
 
 @testable import ApusClient
+@testable import ApusServer
 @testable import apus
 
 @Suite("What an operator is told about a broken quorum") struct RecoveryReportTests {

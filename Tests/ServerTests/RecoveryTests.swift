@@ -1,8 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
 
+@testable import ApusServer
+@testable import ApusSettings
 @testable import apus
 
 @Suite("An operator repairs a cluster", .serialized)

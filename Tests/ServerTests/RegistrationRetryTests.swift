@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusMetadata
+@testable import ApusServer
 
 @Suite("Registration with a controller whose disk is full")
 struct RegistrationRetryTests {

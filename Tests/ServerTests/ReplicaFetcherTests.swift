@@ -1,4 +1,3 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
@@ -6,7 +5,10 @@ import LogCore
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusPeers
+@testable import ApusReplication
+@testable import ApusRequests
 
 /// Keeps a follower's requests, in their order, until the test answers them.
 private final class Requests: Sendable {

@@ -2,7 +2,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
+@testable import ApusSettings
 
 @Suite("Copying of replicas is held to a rate (KIP-73)", .serialized)
 struct ReplicationThrottleTests {

@@ -1,6 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("server.properties as Windows saves it") struct SavedPropertiesTests {
     private static let text = "\u{feff}# Broker of the shop\r\nbroker.rack=süd\r\n"

@@ -1,8 +1,9 @@
-import ApusCoordination
 import ApusPrimitives
 import Testing
 
+@testable import ApusMetadata
 @testable import ApusServer
+@testable import ApusSettings
 
 @Suite("Secrets and users among the settings") struct SecretSettingsTests {
     @Test(

@@ -1,6 +1,5 @@
 import ApusPrimitives
 import ApusSecurity
-import ApusServer
 import ApusWireProtocol
 import Testing
 

@@ -1,8 +1,10 @@
 import ApusPrimitives
 import ApusSecurity
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 /// A broker whose clients log in, with access rules. On a second listener there is no login: for an operator, who
 /// may do everything.

@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
 
 @Suite("Where records were sent from") struct SentPlacesTests {
     private struct FixedClock: Clock {

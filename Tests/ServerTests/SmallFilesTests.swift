@@ -1,7 +1,8 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
 
 @Suite("Small files that are damaged or gone")
 struct SmallFilesTests {

@@ -3,7 +3,7 @@ import ApusPrimitives
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusRequests
 
 @Suite("The queue of a shard's steps")
 final class StepQueueTests: Sendable {

@@ -2,7 +2,9 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
+@testable import ApusRequests
+@testable import ApusSettings
 
 @Suite("What a loop does for a batch")
 struct ValidationBudgetTests {

@@ -1,11 +1,11 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import LogCore
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusReplication
 
 @Suite("A coordinator's word that a transaction is open")
 struct VerificationTests {

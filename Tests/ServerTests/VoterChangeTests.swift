@@ -1,7 +1,9 @@
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("Voters of the metadata quorum come and go", .serialized)
 struct VoterChangeTests {

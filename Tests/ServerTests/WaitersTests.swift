@@ -1,6 +1,6 @@
 import Testing
 
-@testable import ApusServer
+@testable import ApusReplication
 
 @Suite("Those who wait for a partition") struct WaitersTests {
     private final class Waiter: PartitionWaiter {

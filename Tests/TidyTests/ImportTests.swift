@@ -2,22 +2,23 @@ import Testing
 
 @Suite("Modules know only those below them")
 struct ImportTests {
-    /// The arrows of the design, by folder. A module that is not here has no arrows.
+    /// The arrows of the design, by folder. A module may also import the Swift modules below those.
     private static let arrows: [String: Set<String>] = [
         "Primitives": ["CPlatform"],
         "RecordFormat": ["Primitives", "CZstd", "CLZ4"],
         "LogCore": ["RecordFormat", "Primitives"],
         "WireProtocol": ["Primitives"],
         "Networking": ["Primitives", "CPlatform"],
-        "Coordination": ["WireProtocol", "RecordFormat", "Primitives"],
         "Console": ["WireProtocol", "RecordFormat", "Networking", "Security", "Primitives"],
-        "Replication": ["RecordFormat", "Primitives"],
         "Security": ["Primitives", "CPlatform"],
-        "Server": [
-            "Console",
-            "Coordination", "Replication", "Security", "LogCore", "WireProtocol", "Networking",
-            "RecordFormat", "Primitives",
-        ],
+        "Metadata": ["WireProtocol", "RecordFormat"],
+        "Peers": ["WireProtocol", "Networking", "Security"],
+        "Settings": ["Metadata", "Networking", "Security"],
+        "CoordinatorShards": ["Metadata"],
+        "Coordination": ["Metadata", "Peers", "LogCore"],
+        "Replication": ["Metadata", "Peers", "Settings", "LogCore"],
+        "Requests": ["Coordination", "Replication", "CoordinatorShards"],
+        "Server": ["Requests", "Console"],
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Primitives"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
@@ -42,15 +43,59 @@ struct ImportTests {
         "Swift", "Glibc", "Musl", "Darwin", "Dispatch", "Synchronization",
     ]
 
+    private static func reach(of module: String) -> Set<String> {
+        let direct = arrows[module] ?? []
+        let below = direct.flatMap(reach).filter { arrows[$0] != nil }
+        return direct.union(below)
+    }
+
     @Test("every import is an arrow of the design")
     func arrows() {
         var found: [String] = []
         for file in SourceTree.shipped {
             for (index, line) in file.code.enumerated() {
                 guard let module = importedModule(line).map(folder(ofModule:)) else { continue }
-                let allowed = Self.arrows[file.module] ?? []
+                let allowed = Self.reach(of: file.module)
                 if !allowed.contains(module), !Self.toolchain.contains(module) {
                     found.append(file.at(index, "\(file.module) may not import \(module)"))
+                }
+            }
+        }
+        #expect(found.isEmpty, "\n\(found.joined(separator: "\n"))")
+    }
+
+    @Test("state machines know no files, sockets or locks")
+    func machines() {
+        let banned: Set = ["LogCore", "Networking", "Peers", "Synchronization"]
+        let machines = SourceTree.shipped.filter { $0.components.contains("Machine") }
+        #expect(Set(machines.map(\.module)).isSuperset(of: ["Coordination", "Replication"]))
+        let found = machines.filter { file in
+            !banned.isDisjoint(with: file.code.compactMap(importedModule).map(folder(ofModule:)))
+        }
+        #expect(found.map(\.path) == [])
+    }
+
+    @Test("the folders of the request path use only those below them")
+    func requestFolders() {
+        let order = [
+            "Authorization", "Meters", "Runtime", "Shards", "Coordinators", "Fetch", "Produce",
+            "Handlers", "Security", "Routes",
+        ]
+        let files = SourceTree.shipped.filter { $0.module == "Requests" }
+        #expect(Set(files.map { $0.components[2] }) == Set(order))
+        func level(_ file: SourceFile) -> Int { order.firstIndex(of: file.components[2]) ?? 0 }
+        var levels: [Substring: Int] = [:]
+        for file in files {
+            for name in file.code.compactMap(declaredType) { levels[name] = level(file) }
+        }
+        var found: [String] = []
+        for file in files {
+            let own = level(file)
+            for (index, line) in file.code.enumerated() {
+                let names = line.split { !$0.isLetter && !$0.isNumber && $0 != "." }
+                    .compactMap { $0.first == "." ? nil : $0.split(separator: ".").first }
+                for name in names where levels[name] ?? 0 > own {
+                    found.append(file.at(index, "\(name) is in a higher folder"))
                 }
             }
         }
@@ -83,6 +128,15 @@ private func importedModule(_ line: String) -> String? {
     else { return nil }
     let rest = words[(place + 1)...].drop(while: importKinds.contains)
     return rest.first?.split(separator: ".").first.map(String.init)
+}
+
+/// The name of the type that a line declares at the top of a file, unless it is private.
+private func declaredType(_ line: String) -> Substring? {
+    if line.hasPrefix(" ") { return nil }
+    let words = line.split { !$0.isLetter && !$0.isNumber }
+        .drop { $0 == "package" || $0 == "final" }
+    let kinds: Set<Substring> = ["struct", "class", "enum", "protocol", "typealias"]
+    return words.first.map(kinds.contains) == true ? words.dropFirst().first : nil
 }
 
 /// The folder of a module: the names of all but LogCore have an "Apus" that their folders lack.

@@ -8,7 +8,9 @@ struct NameTests {
 
     /// Where the tables of groups, members, transactions, users and topics are.
     private static let folders = [
-        "Coordination", "Server/Handlers", "Server/Authorization", "Server/Coordinators",
+        "Metadata", "CoordinatorShards", "Coordination/Controller/Machine",
+        "Coordination/Raft/Machine", "Requests/Handlers", "Requests/Authorization",
+        "Requests/Shards",
         "LogCore/Embedded",
     ]
 

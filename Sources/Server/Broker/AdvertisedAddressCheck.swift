@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSettings
 
 /// Tells the operator when a client comes that will not get far: it reached this broker from
 /// another machine, and will be sent to an address that means the client itself.
@@ -10,7 +11,7 @@ final class AdvertisedAddressCheck: Sendable {
     private let loopbackHosts: [String: String]
     private let log: RateLimitedLog
 
-    init(_ advertised: [Listener], log: any LogSink) {
+    init(_ advertised: [ListenerAddress], log: any LogSink) {
         var hosts: [String: String] = [:]
         for listener in advertised where Self.isLoopback(listener.host) {
             hosts[listener.name] = listener.host

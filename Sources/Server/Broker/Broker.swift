@@ -1,6 +1,10 @@
-package import ApusCoordination
+internal import ApusCoordination
+package import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
+internal import ApusReplication
+package import ApusRequests
+package import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 internal import Synchronization
@@ -16,9 +20,9 @@ package final class Broker: Sendable {
     package let clusterID: String
     package let nodeID: BrokerID
     /// Where it listens, with the ports that were taken.
-    package let listeners: [Listener]
+    package let listeners: [ListenerAddress]
     /// Where metrics are shown, with the port that was taken; nil where they are not.
-    package var metricsListener: Listener? { metrics?.listener }
+    package var metricsListener: ListenerAddress? { metrics?.listener }
 
     private let network: any Network
     private let storage: Storage
@@ -55,7 +59,7 @@ package final class Broker: Sendable {
         connectionLimits: ConnectionLimits = ConnectionLimits(), memory: MemoryShares? = nil,
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) -> Broker {
-        let security = try NodeSecurity(configuration, world, network, memory: memory)
+        let security = try NodeSecurity.load(configuration, world, network, memory: memory)
         let metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
         let (storage, clusterID) = try Storage.open(
@@ -117,7 +121,7 @@ package final class Broker: Sendable {
             configuration: configuration.cleaner)
         let throttles = Throttles(connectionLimits, configuration, clock: world.clock)
         let publication = Publication(
-            partitions: partitions, coordinators: coordinators, log: world.log
+            partitions: partitions, observer: coordinators, log: world.log
         ) {
             compaction.use($0.cleaner)
             throttles.use($0)
@@ -138,9 +142,10 @@ package final class Broker: Sendable {
         longPolls = LongPolls(partitions.view)
         moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication)
-        let routers = Self.makeRouters(
-            configuration, view: partitions.view, member: member,
-            coordinators: coordinators, storage: storage, brokerEpoch: epoch, longPolls: longPolls,
+        let routers = BrokerRoutes.routers(
+            configuration, view: partitions.view, controller: member.channel,
+            quorum: member.quorum, peers: member.peers, coordinators: coordinators,
+            storage: storage, brokerEpoch: epoch, longPolls: longPolls,
             damage: damage, moves: moves, meters: metrics?.meters,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
             rules: AnswerRules(
@@ -187,7 +192,7 @@ package final class Broker: Sendable {
         self.clusterID = clusterID
         nodeID = configuration.nodeID
         listeners = zip(configuration.listeners, bound).map { listener, bound in
-            Listener(name: listener.name, host: listener.host, port: bound.endpoint.port)
+            ListenerAddress(name: listener.name, host: listener.host, port: bound.endpoint.port)
         }
         self.network = network
         self.storage = storage

@@ -1,6 +1,9 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
+internal import ApusPeers
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Finds out whether the other brokers' disks work while this broker waits for its own. If they share

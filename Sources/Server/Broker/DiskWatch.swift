@@ -1,6 +1,10 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
+internal import ApusPeers
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
 internal import LogCore
 internal import Synchronization
 
@@ -84,7 +88,7 @@ final class DiskWatch: @unchecked Sendable {
         self.member = member
         self.heartbeats = heartbeats
         withdrawals = Withdrawals(
-            node: member.quorum.log.replica.id, epoch: epoch, storage: storage, member: member,
+            node: member.quorum.log.replica.id, epoch: epoch, storage: storage, cluster: member,
             partitions: partitions)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         health = storage.directories.map { _ in Health() }

@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusPrimitives
 
 extension MetaProperties {

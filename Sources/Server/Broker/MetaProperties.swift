@@ -1,4 +1,6 @@
+internal import ApusCoordination
 internal import ApusPrimitives
+internal import ApusSettings
 
 /// Why a log directory cannot be used by this node.
 enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
@@ -41,7 +43,7 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
 
 /// `meta.properties`, version 1: whose a log directory is (KIP-631, KIP-858).
 struct MetaProperties: Sendable, Equatable {
-    static let fileName = "meta.properties"
+    static let fileName = metaPropertiesFileName
     private static let sizeLimit = 64 << 10
 
     /// Empty in a directory that belongs to no cluster yet.

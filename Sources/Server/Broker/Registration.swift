@@ -1,6 +1,11 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
+internal import ApusSecurity
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 
@@ -24,7 +29,7 @@ struct Registration: Sendable {
 
     let configuration: BrokerConfiguration
     /// What clients are told, ports filled in.
-    let advertised: [Listener]
+    let advertised: [ListenerAddress]
     let storage: Storage
     let member: MetadataMember
 

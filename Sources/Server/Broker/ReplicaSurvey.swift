@@ -1,5 +1,6 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
 
@@ -128,32 +129,6 @@ struct ReplicaSurvey {
                         + "directory\(directory) is not in log.dirs: mount it or add it there, "
                         + "and restart.\(hints) To give up their records, delete the topics")
             }
-        }
-    }
-}
-
-/// Replicas by the id of the directory that they lie in.
-typealias ReplicaPlaces = [UUID128: [(TopicID, PartitionIndex)]]
-
-extension AssignReplicasToDirsRequest {
-    /// Tells where replicas of a broker lie.
-    init(_ places: ReplicaPlaces, of broker: BrokerID, _ epoch: BrokerEpoch) {
-        self.init()
-        (brokerId, brokerEpoch) = (broker.rawValue, epoch.rawValue)
-        directories = places.sorted { $0.key < $1.key }.map { id, replicas in
-            var directory = DirectoryData()
-            directory.id = id
-            for (topic, index) in replicas {
-                if directory.topics.last?.topicId != topic {
-                    var entry = TopicData()
-                    entry.topicId = topic
-                    directory.topics.append(entry)
-                }
-                var partition = PartitionData()
-                partition.partitionIndex = index.rawValue
-                directory.topics[directory.topics.count - 1].partitions.append(partition)
-            }
-            return directory
         }
     }
 }

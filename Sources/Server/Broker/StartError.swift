@@ -1,5 +1,8 @@
 internal import ApusCoordination
 internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusRequests
+internal import ApusSettings
 internal import LogCore
 
 /// Why a broker did not start: a sentence for standard error.
@@ -20,12 +23,18 @@ package enum StartError: Error, Sendable, CustomStringConvertible {
 
     init(_ error: MetaPropertiesError) { self = .meta("\(error)") }
     init(_ error: LogError) { self = .log("\(error)") }
-    init(_ error: MetadataLogError) {
-        switch error {
-        case .read, .batch, .control, .compression, .record, .replay, .beginningLost, .endLost:
-            self = .unusableMetadata("\(error)")
-        default: self = .metadata("\(error)")
+    init(_ error: MetadataLogError) { self = .metadata(error.withAdvice) }
+    init(_ error: NetworkError) { self = .network("\(error)") }
+}
+
+extension NodeSecurity {
+    /// Reads certificates and keys for a node that is starting.
+    static func load(
+        _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
+        memory: MemoryShares? = nil
+    ) throws(StartError) -> NodeSecurity {
+        do { return try NodeSecurity(configuration, world, network, memory: memory) } catch {
+            throw .network(error.description)
         }
     }
-    init(_ error: NetworkError) { self = .network("\(error)") }
 }

@@ -1,5 +1,8 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
 internal import LogCore
 
 /// Log directories that a program has used which embeds the log.
@@ -43,24 +46,6 @@ extension Storage {
             return !mayBeElsewhere && !isWithheld(partition.index, of: topic.id)
                 && directories.compactMap { $0.log(id)?.topicID }
                     .allSatisfy { $0 != topic.id && $0 != .zero }
-        }
-    }
-
-    /// Notes in the stores' lists which of their topics are this cluster's.
-    ///
-    /// - Parameter image: on disk; nobody has been served with it yet.
-    func noteAdoptions(_ image: MetadataImage) {
-        for directory in directories {
-            do throws(LogStoreError) {
-                try StoredTopic.note(
-                    adoptionBy: clusterID, of: { image.topic($0) != nil }, in: directory.path,
-                    world.files)
-            } catch {
-                world.log(
-                    .warn,
-                    "the list of the embedded store in \(directory.path) cannot be brought up to date: "
-                        + "\(error). Topics that are deleted before the next start may come back")
-            }
         }
     }
 

@@ -1,6 +1,8 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusReplication
 internal import LogCore
 
 extension Storage {
@@ -96,10 +98,6 @@ extension Storage {
 extension StartError {
     /// - Parameter problem: what is wrong with the metadata log, and where.
     static func unusableMetadata(_ problem: String) -> StartError {
-        .metadata(
-            "\(problem). If other controllers have a leader, this node can fetch the log again: see \"The "
-                + "metadata log is damaged\" in the runbook. Otherwise restore the directory "
-                + "\(MetadataLog.partition) from a copy; or, to begin an empty cluster, move it away and "
-                + "the directories of partitions with it")
+        .metadata(MetadataLogError.advice(after: problem))
     }
 }

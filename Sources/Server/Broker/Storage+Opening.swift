@@ -1,5 +1,9 @@
+internal import ApusCoordination
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
+internal import ApusSettings
 internal import LogCore
 
 extension Storage {

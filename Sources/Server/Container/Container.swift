@@ -1,4 +1,6 @@
+internal import ApusCoordination
 internal import ApusPrimitives
+internal import ApusSettings
 internal import Glibc
 
 /// Where the image `apache/kafka` keeps its files.

@@ -1,5 +1,7 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
+internal import ApusSettings
 
 /// Turns the variables of a container into settings, by the rules of the image `apache/kafka`.
 ///
@@ -42,7 +44,7 @@ struct ContainerSettings: Sendable {
         // Nodes with different listeners often share one list of variables.
         let listeners =
             GivenSettings(file + own + defaults + overrides).listenerNames
-            + [Listener.metricsName, Listener.consoleName]
+            + [ListenerAddress.metricsName, ListenerAddress.consoleName]
         own.removeAll { setting in
             guard let name = ListenerSetting(setting.key),
                 !listeners.contains(where: { name.isOf($0) || name.mechanism(of: $0) != nil })
@@ -149,7 +151,7 @@ struct ContainerSettings: Sendable {
 
     /// - Parameter advertised: those of the variable. Kafka's image derives no listeners from a file's.
     private func defaults(
-        for given: GivenSettings, advertised: [Listener], hasFile: Bool
+        for given: GivenSettings, advertised: [ListenerAddress], hasFile: Bool
     ) -> [Property] {
         var settings: [(String, String)] = []
         if given["log.dirs"] == nil, given["log.dir"] == nil {

@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSettings
 internal import Synchronization
 
 /// The HTTP listener of `metrics.listener`: GET /metrics for Prometheus, GET /healthz for
@@ -30,7 +31,7 @@ final class MetricsEndpoint: Sendable {
     }
 
     /// Opens the listener; returns where it listens.
-    func listen(on listener: Listener, _ network: any Network, tls: TLSContext?)
+    func listen(on listener: ListenerAddress, _ network: any Network, tls: TLSContext?)
         throws(NetworkError) -> Endpoint
     {
         var options = ListenerOptions()

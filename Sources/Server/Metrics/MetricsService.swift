@@ -1,11 +1,14 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
+internal import ApusSettings
 
 /// Counting and showing what was counted, where `metrics.listener` asks for it.
 struct MetricsService: Sendable {
     let meters: BrokerMeters
     /// With the port that was taken.
-    let listener: Listener
+    let listener: ListenerAddress
     private let endpoint: MetricsEndpoint
 
     /// Opens the listener, which says that the broker is starting until `serve`; nil where none is
@@ -25,7 +28,7 @@ struct MetricsService: Sendable {
                 meters: BrokerMeters(
                     listeners: configuration.listeners.map(\.name), network: network,
                     clock: world.clock),
-                listener: Listener(name: wanted.name, host: wanted.host, port: port),
+                listener: ListenerAddress(name: wanted.name, host: wanted.host, port: port),
                 endpoint: endpoint)
         } catch {
             throw StartError(error)

@@ -1,7 +1,11 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
+internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusRequests
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 internal import Synchronization
@@ -80,7 +84,7 @@ struct ClusterSearch {
         let replica = QuorumReplica(id: meta.nodeID, directoryID: meta.directoryID)
         let log = try MetadataLog.open(
             in: directory, clusterID: meta.clusterID, replica: replica,
-            configuration.quorum.segments, world: world)
+            configuration.metadataSegments, world: world)
         let voters = try log.survey(configured: VoterSet([]), replica: replica).log.voters.current
         if !voters.contains(replica) || voters.isOnly(replica) { return }
         world.log(
@@ -177,12 +181,11 @@ extension ClusterSearch {
                 kraftVersions: 0...1),
             process: .random(world.random), controllers: configuration.quorum.controllerNames)
         let founder = ClusterFounder(
-            candidate, configuration.quorum, clusterID: configuration.initialClusterID,
+            candidate, among: configuration.quorum.namedControllers(than: candidate.voter.id),
+            isNamed: configuration.quorum.isNamed, clusterID: configuration.initialClusterID,
             network: security.controllers(over: own), world: world)
-        let handler = Route(FindClusterHandler { founder.answer($0, $1) })
-        let nothing = MetadataImage(clusterID: "")
         let router = ControllerRoutes.router(
-            [handler], image: { nothing }, access: security.accessGuard { nil }, log: world.log)
+            founder: founder, access: security.accessGuard { nil }, log: world.log)
         for listener in bound { listener.accept { [security] in security.handler(of: $0, router) } }
         guard own.wait(for: { founder.start($0) }), let decision = founder.decision else {
             throw StartError.cutShort

@@ -1,12 +1,16 @@
+internal import ApusCoordination
 package import ApusNetworking
 package import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
+package import ApusSettings
 
 /// A node of a cluster as its process sees it: a broker, or a controller by itself.
 package protocol RunningNode: Sendable {
     var clusterID: String { get }
     var nodeID: BrokerID { get }
     /// Where it listens, with the ports that were taken.
-    var listeners: [Listener] { get }
+    var listeners: [ListenerAddress] { get }
     /// Returns false when the next start will have to recover. Blocks.
     func stop() -> Bool
 }
@@ -17,13 +21,13 @@ extension Broker: RunningNode {}
 package final class ControllerNode: RunningNode {
     package let clusterID: String
     package let nodeID: BrokerID
-    package let listeners: [Listener]
+    package let listeners: [ListenerAddress]
     private let network: any Network
     private let storage: Storage
     private let member: MetadataMember
     private let metrics: MetricsService?
     /// Where metrics are shown, with the port that was taken; nil where they are not.
-    package var metricsListener: Listener? { metrics?.listener }
+    package var metricsListener: ListenerAddress? { metrics?.listener }
 
     /// Returns when it answers other nodes. There may be no leader yet.
     ///
@@ -33,7 +37,7 @@ package final class ControllerNode: RunningNode {
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         self.network = network
-        let security = try NodeSecurity(configuration, world, network)
+        let security = try NodeSecurity.load(configuration, world, network)
         metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
         (storage, clusterID) = try Storage.open(configuration, world, network, security)

@@ -1,7 +1,11 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusReplication
+internal import ApusRequests
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 
@@ -19,7 +23,7 @@ final class MetadataMember: Sendable {
     let peers: QuorumPeers
     let security: NodeSecurity
     /// Those for controllers and brokers of the quorum, with the ports that were taken.
-    let listeners: [Listener]
+    let listeners: [ListenerAddress]
     private let network: any Network
     private let snapshots: SnapshotSchedule
     /// nil for a broker, and where no other node could reach this controller.
@@ -50,7 +54,7 @@ final class MetadataMember: Sendable {
         let bound = try companion.bind(
             to: configuration.controllerListeners, configuration, security)
         listeners = zip(configuration.controllerListeners, bound).map { listener, bound in
-            Listener(name: listener.name, host: listener.host, port: bound.endpoint.port)
+            ListenerAddress(name: listener.name, host: listener.host, port: bound.endpoint.port)
         }
         let endpoints = configuration.controllerEndpoints(at: listeners.map(\.port))
         let replica = QuorumReplica(id: configuration.nodeID, directoryID: directoryID)
@@ -66,7 +70,8 @@ final class MetadataMember: Sendable {
         let features: InitialFeatures
         do throws(MetadataLogError) {
             let log = try MetadataLog.open(
-                in: home, clusterID: clusterID, replica: replica, own.segments, world: world)
+                in: home, clusterID: clusterID, replica: replica, configuration.metadataSegments,
+                world: world)
             let found = try log.survey(configured: voters, replica: replica)
             features =
                 try found.isNew ? Self.initialFeatures(in: home, configuration, world) : .init()
@@ -77,10 +82,11 @@ final class MetadataMember: Sendable {
                 throw .votersUnknown(path: log.directory)
             }
             quorum = QuorumDriver(
-                settings: own.settings(replica, endpoints), log: log, found: found.log,
+                settings: configuration.quorumSettings(replica, endpoints), log: log,
+                found: found.log,
                 election: try log.election(among: known.current), peers: peers,
                 loop: companion.loops[0], failed: failed)
-            let snapshots = SnapshotSchedule(quorum, own.snapshots)
+            let snapshots = SnapshotSchedule(quorum, configuration.snapshotSettings)
             feed = MetadataFeed(
                 log, after: found.snapshot, replayed: { snapshots.note($0) }, failed: failed)
             self.snapshots = snapshots
@@ -91,7 +97,7 @@ final class MetadataMember: Sendable {
             quorum: quorum, feed: feed, world: world,
             settings: ControllerSettings(configuration, features),
             schema: DeclaredSettings(broker: configuration),
-            intervals: own.controllerIntervals,
+            intervals: configuration.controllerIntervals,
             ownBroker: configuration.roles.contains(.broker) ? configuration.nodeID : nil,
             failed: failed)
         channel = ControllerChannel(local: controller, quorum: quorum, peers: peers, feed: feed)
@@ -101,7 +107,9 @@ final class MetadataMember: Sendable {
             listeners.isEmpty
             ? nil
             : ControllerPresence(
-                of: configuration, at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
+                of: configuration.nodeID,
+                at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
+                securityProtocol: configuration.addresses.securityProtocol(of:),
                 feed: feed, channel: channel, loop: companion.loops[0], random: world.random)
         presence?.start()
         serve(bound, world.log)
@@ -170,7 +178,7 @@ extension ControllerSettings {
 }
 
 extension QuorumVoter.Endpoint {
-    fileprivate init(_ listener: Listener) {
+    fileprivate init(_ listener: ListenerAddress) {
         self.init(name: listener.name, host: listener.host, port: listener.port)
     }
 }
@@ -180,7 +188,7 @@ extension Network {
     ///
     /// - Parameter longestRequest: what memory has room for.
     func bind(
-        to listeners: [Listener], _ configuration: BrokerConfiguration,
+        to listeners: [ListenerAddress], _ configuration: BrokerConfiguration,
         _ security: NodeSecurity,
         longestRequest: Int = .max
     ) throws(StartError) -> [any ApusNetworking.Listener] {
@@ -213,4 +221,21 @@ extension Network {
         }
         return bound
     }
+}
+
+extension MetadataMember: ClusterControl {
+    var loop: any EventLoop { quorum.loop }
+    var newestImage: MetadataImage { feed.newest }
+
+    func life(of broker: BrokerID) -> BrokerLife? { feed.life(of: broker) }
+
+    func send(
+        _ request: AlterPartitionRequest,
+        _ completion: @escaping @Sendable (Result<AlterPartitionResponse, Refusal>) -> Void
+    ) { channel.ask(request, completion) }
+
+    func send(
+        _ request: AssignReplicasToDirsRequest,
+        _ completion: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
+    ) { channel.ask(request, completion) }
 }

@@ -1,6 +1,8 @@
 internal import ApusCoordination
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusRecordFormat
+package import ApusSettings
 
 /// Makes the log directories of a node ready for a cluster of several nodes (`--format`): all of them
 /// get the same cluster id, by which they know each other. Done once, before the first start.

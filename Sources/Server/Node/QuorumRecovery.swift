@@ -1,6 +1,9 @@
 internal import ApusCoordination
+internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 
@@ -157,7 +160,7 @@ extension MetadataLog {
         let replica = QuorumReplica(id: meta.nodeID, directoryID: meta.directoryID)
         let log = try open(
             in: directory, clusterID: meta.clusterID, replica: replica,
-            configuration.quorum.segments, world: world)
+            configuration.metadataSegments, world: world)
         // Not the voters of a node that is alone: the settings may have been edited since.
         let configured = VoterSet(configuration.quorum.namedVoters)
         return try body(log, try log.survey(configured: configured, replica: replica))

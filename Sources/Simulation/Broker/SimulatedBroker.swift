@@ -1,6 +1,7 @@
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusServer
+internal import ApusSettings
 
 /// The machine of a broker: a disk that outlives what happens to it, and, while it runs, the
 /// shipping server code in a process of its own.

@@ -1,8 +1,7 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusServer
 internal import ApusWireProtocol
 
 /// Checks how long partitions go without acknowledging a write: those of a topic, and those of `__consumer_offsets`.

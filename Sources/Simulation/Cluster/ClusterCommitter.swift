@@ -1,6 +1,5 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusServer
 internal import ApusWireProtocol
 
 /// Commits larger and larger offsets for a group without members, and asks now and then what was

@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol

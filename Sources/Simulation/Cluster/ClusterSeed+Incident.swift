@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// Broken machines and recoveries: what `ClusterIncident` lists, and lasting disk faults among the random ones.

@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// Says in a trace what becomes of the partitions: who leads, who is in sync, who else may lead.

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusServer
+internal import ApusSettings
 
 /// The command line of a simulated node.
 struct NodeSettings {

@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// Says what of a partition may be gone after machines have lost their power.

@@ -1,7 +1,8 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusServer
+internal import ApusSettings
 
 /// A machine of a cluster: a disk, and, while it runs, the shipping server code in a process of its
 /// own, as broker and controller.

@@ -1,4 +1,3 @@
-internal import ApusCoordination
 internal import ApusPrimitives
 
 /// A run of a metadata quorum, faults and all, from one number.

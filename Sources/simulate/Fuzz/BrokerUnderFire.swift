@@ -1,6 +1,7 @@
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusServer
+internal import ApusSettings
 internal import ApusSimulation
 internal import ApusWireProtocol
 internal import Synchronization

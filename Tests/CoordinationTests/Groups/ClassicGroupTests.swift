@@ -1,8 +1,10 @@
-import ApusCoordination
+import ApusCoordinatorShards
 import ApusPrimitives
 import ApusWireProtocol
 import CApusAllocations
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("A classic group") struct ClassicGroupTests {
     @Test("members that join at once share one generation, and the first of them leads")

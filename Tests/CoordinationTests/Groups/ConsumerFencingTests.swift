@@ -2,8 +2,6 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordination
-
 @Suite("Consumer groups: who may speak")
 struct ConsumerFencingTests {
     struct Wrong: Sendable {

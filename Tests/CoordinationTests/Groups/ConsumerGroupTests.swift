@@ -2,7 +2,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
 
 @Suite("Consumer groups")
 struct ConsumerGroupTests {

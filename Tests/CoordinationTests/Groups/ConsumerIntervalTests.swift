@@ -2,7 +2,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
 
 /// How often a consumer group's partitions are shared out (KIP-1263).
 @Suite("Consumer groups between two assignments")

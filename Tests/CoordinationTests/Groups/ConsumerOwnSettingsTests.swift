@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// What was set for single groups of the new protocol (KIP-848).
 @Suite("Consumer groups with settings of their own")

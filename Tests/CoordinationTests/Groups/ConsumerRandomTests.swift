@@ -2,7 +2,8 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
+@testable import ApusMetadata
 
 /// Consumers that come, go, pause and lose answers while topics and the coordinator change.
 ///

@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordinatorShards
 
 /// Consumers of the new protocol around one coordinator, and the topics they read.
 final class ConsumerScenario {

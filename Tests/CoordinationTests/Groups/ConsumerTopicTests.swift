@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
 
 @Suite("Consumer groups: what they read")
 struct ConsumerTopicTests {

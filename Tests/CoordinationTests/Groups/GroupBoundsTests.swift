@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusCoordinatorShards
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// What a client may say of itself, and how much one step does.
 @Suite("Bounds of groups") struct GroupBoundsTests {

@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordinatorShards
 
 @Suite("Committed offsets") struct GroupOffsetTests {
     private let day: Int64 = 24 * 3_600_000

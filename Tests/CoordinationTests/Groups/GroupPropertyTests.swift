@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusCoordinatorShards
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// A client of a group, as far as it knows.
 private struct Client {

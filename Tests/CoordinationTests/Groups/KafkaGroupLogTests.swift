@@ -1,4 +1,4 @@
-import ApusCoordination
+import ApusCoordinatorShards
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol

@@ -1,7 +1,9 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordinatorShards
 
 @Suite("A pattern matches what its subscriber may describe")
 struct PatternRightsTests {

@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("Static members") struct StaticMemberTests {
     private func settled(

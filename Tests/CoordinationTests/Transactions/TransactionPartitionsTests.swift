@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordination
+@testable import ApusCoordinatorShards
 
 @Suite("The partitions of a transaction")
 struct TransactionPartitionsTests {

@@ -1,4 +1,5 @@
-import ApusCoordination
+import ApusCoordinatorShards
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing

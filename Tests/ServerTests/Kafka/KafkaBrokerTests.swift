@@ -1,7 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// A broker of Kafka as the controller sees it: its recorded requests, with the epochs and ids of the cluster
 /// that it is in now.

@@ -1,10 +1,12 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
+@testable import ApusCoordination
+@testable import ApusMetadata
 @testable import ApusServer
+@testable import ApusSettings
 
 /// The log that Kafka's controllers wrote meanwhile.
 private struct RecordedLog {

@@ -4,7 +4,10 @@ import ApusWireProtocol
 import LogCore
 import Testing
 
+@testable import ApusReplication
+@testable import ApusRequests
 @testable import ApusServer
+@testable import ApusSettings
 
 @Suite(
     "Directories that Kafka 4 wrote open here",

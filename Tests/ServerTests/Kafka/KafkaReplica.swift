@@ -1,8 +1,9 @@
-import ApusCoordination
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// A node of Kafka that copies the metadata log from a controller: its recorded Fetch, with the offsets and
 /// epochs of the log that it has now.

@@ -1,11 +1,11 @@
-import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
 import Synchronization
 import Testing
 
-@testable import ApusServer
+@testable import ApusMetadata
+@testable import ApusRequests
 
 /// Voter 1 of the recorded cluster, as far as it answers others: what it said then, in the epoch that it is
 /// asked about.

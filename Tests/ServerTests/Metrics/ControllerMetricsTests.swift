@@ -1,5 +1,7 @@
-import ApusServer
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("Metrics of a controller without a broker") struct ControllerMetricsTests {
     @Test("it shows its part in the quorum, and that it is well")

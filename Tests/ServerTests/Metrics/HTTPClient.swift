@@ -1,8 +1,10 @@
 import ApusPrimitives
-import ApusServer
 import ApusTestSupport
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 /// A blocking HTTP client that takes nothing for granted.
 final class HTTPClient {

@@ -1,6 +1,5 @@
 import ApusPrimitives
 import ApusRecordFormat
-import ApusServer
 import ApusTestSupport
 import ApusWireProtocol
 import Testing

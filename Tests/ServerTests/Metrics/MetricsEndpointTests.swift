@@ -1,8 +1,10 @@
 import ApusNetworking
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
 
 @Suite("The metrics endpoint speaks HTTP")
 struct MetricsEndpointTests {

@@ -1,8 +1,8 @@
-import ApusCoordination
 import ApusPrimitives
 import LogCore
 import Testing
 
+@testable import ApusReplication
 @testable import ApusServer
 
 @Suite("Partitions as metrics see them")

@@ -1,4 +1,4 @@
-import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol

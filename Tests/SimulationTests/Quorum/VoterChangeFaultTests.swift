@@ -4,6 +4,7 @@ import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
+@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("Nodes fail while the voters change")

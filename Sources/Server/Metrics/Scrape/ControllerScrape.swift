@@ -1,5 +1,7 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusReplication
 internal import LogCore
 
 /// What a scrape of a node shows.

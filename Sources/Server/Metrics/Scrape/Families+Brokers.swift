@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// How the cluster's brokers are registered, as this node knows it, under the names of Kafka's controller.

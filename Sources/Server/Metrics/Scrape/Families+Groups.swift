@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusCoordinatorShards
 internal import ApusPrimitives
 
 /// Groups by kind and state, and how far they are behind.

@@ -1,4 +1,7 @@
+internal import ApusCoordination
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
 internal import LogCore
 
 /// The broker's and the controller's state, traffic by topic, and the logs.

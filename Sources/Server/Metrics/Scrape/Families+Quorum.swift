@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusPrimitives
 
 /// This node's part in the metadata quorum, under the names of Kafka's `raft-metrics`.

@@ -1,3 +1,4 @@
+internal import ApusRequests
 internal import ApusWireProtocol
 
 /// Requests and connections, summed over the loops.
@@ -12,7 +13,7 @@ extension ScrapeSource {
                 if count == 0 { continue }
                 counts.append((api.name, Int(api.versions.lowerBound) + index, count))
             }
-            var sum = RequestTimes()
+            var sum = RequestTimes.zero
             for loop in meters.byLoop { sum.add(loop.times(api)) }
             if sum.count > 0 { times.append((api.name, sum)) }
         }

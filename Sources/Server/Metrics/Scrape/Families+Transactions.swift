@@ -1,5 +1,8 @@
-internal import ApusCoordination
+internal import ApusCoordinatorShards
+internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusRequests
 internal import LogCore
 internal import Synchronization
 

@@ -1,4 +1,4 @@
-internal import ApusCoordination
+internal import ApusCoordinatorShards
 internal import ApusPrimitives
 
 /// The groups of this broker, and how far each is behind.

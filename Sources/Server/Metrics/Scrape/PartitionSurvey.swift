@@ -1,5 +1,6 @@
-internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusReplication
 internal import LogCore
 
 /// The status of every partition of this broker, read one after another.

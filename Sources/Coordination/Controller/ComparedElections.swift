@@ -1,0 +1,186 @@
+internal import ApusNetworking
+internal import ApusPeers
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Runs the elections outside the in-sync and eligible sets. Each compares the replicas' logs first.
+///
+/// - One that nobody asked for waits until every replica has responded, however long that takes.
+/// - An unclean one, by command or by setting, waits `patience` for the live replicas. Then it takes
+///   the best of those that responded.
+///
+/// Inputs: `check`, when the metadata has changed; unclean elections; responses of brokers; time.
+/// Effects: decisions. The controller checks each against the current metadata, so a late one is harmless.
+///
+/// `@unchecked Sendable`: what changes is touched on `loop` only.
+final class ComparedElections: @unchecked Sendable {
+    /// Between two surveys, in milliseconds.
+    private static let pauses: ClosedRange<Int64> = 10...1000
+    /// How long an unclean election asks a live replica again, in milliseconds.
+    private static let patience: Int64 = 10_000
+
+    private weak var controller: ControllerDriver?
+    private let survey: LogEndSurvey
+    private let log: any LogSink
+    /// Pending elections are being surveyed, or will be after a pause.
+    private var isChecking = false
+    private var needsAnotherCheck = false
+    private var pause = pauses.lowerBound
+    /// The partitions in the last warning about absent replicas.
+    private var reportedWaiting: [TopicPartition] = []
+
+    private var loop: any EventLoop { survey.network.loops[0] }
+
+    init(controller: ControllerDriver, survey: LogEndSurvey, log: any LogSink) {
+        self.controller = controller
+        self.survey = survey
+        self.log = log
+    }
+
+    // MARK: Elections that nobody asked for
+
+    func check() {
+        needsAnotherCheck = isChecking
+        if isChecking { return }
+        isChecking = true
+        decide {
+            Decision($0.pendingElections)
+        } then: { [self] result in
+            guard let pending = try? result.get() else {
+                return endCheck(retrying: controller?.isActive == true)
+            }
+            report(waiting: pending.waiting)
+            if pending.ready.isEmpty { return endCheck(retrying: false) }
+            survey.run(pending.ready) { [self] in electBest(after: $0) }
+        }
+    }
+
+    private func electBest(after comparisons: [LogComparison]) {
+        decide {
+            $0.electBest(after: comparisons)
+        } then: { [self] result in
+            let elected = (try? result.get()) ?? []
+            if !elected.isEmpty {
+                log(
+                    .warn,
+                    "no replica was known to have all records, so the one with the best log leads: "
+                        + elected.firstFew)
+            }
+            let silent = comparisons.filter { !$0.isComplete }.map(\.id)
+            // Once, just before the pause stops growing.
+            if !silent.isEmpty, pause < Self.pauses.upperBound, 2 * pause >= Self.pauses.upperBound
+            {
+                warn("a live replica does not report where its log ends", silent)
+            }
+            endCheck(retrying: elected.count < comparisons.count)
+        }
+    }
+
+    private func endCheck(retrying: Bool) {
+        guard retrying else {
+            (isChecking, pause) = (false, Self.pauses.lowerBound)
+            if needsAnotherCheck { check() }
+            return
+        }
+        _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [weak self] in
+            self?.isChecking = false
+            self?.check()
+        }
+        pause = min(2 * pause, Self.pauses.upperBound)
+    }
+
+    private func report(waiting: [TopicPartition]) {
+        if waiting == reportedWaiting { return }
+        reportedWaiting = waiting
+        if !waiting.isEmpty { warn("a replica that is down may have the most records", waiting) }
+    }
+
+    private func warn(_ reason: String, _ partitions: [TopicPartition]) {
+        log(
+            .warn,
+            "partitions have no leader because \(reason): \(partitions.firstFew). To go on without "
+                + "it, see apus partition elect --unclean")
+    }
+
+    // MARK: Unclean elections
+
+    /// For `unclean.leader.election.enable`.
+    func electUncleanly(_ candidates: [LeaderlessPartition]) {
+        compareLive {
+            $0.comparisons(of: candidates)
+        } then: { [self] result in
+            guard let compared = try? result.get(), !compared.isEmpty else { return }
+            let surveyed = compared.map(\.partition)
+            decide {
+                $0.electUncleanly(surveyed, after: compared)
+            } then: { [log] result in
+                guard let elected = try? result.get(), !elected.isEmpty else { return }
+                log(
+                    .warn,
+                    "\(elected.count) partitions are led by replicas that were out of sync, as "
+                        + "unclean.leader.election.enable says: records may be lost: "
+                        + elected.firstFew)
+            }
+        }
+    }
+
+    /// Names the best live replica for each partition for which the request names none. From any thread.
+    func nameLeaders(
+        in request: ElectLeadersRequest,
+        _ done: @escaping @Sendable (Result<ElectLeadersRequest, Refusal>) -> Void
+    ) {
+        compareLive {
+            $0.comparisons(for: request)
+        } then: { result in
+            done(
+                result.map { comparisons in
+                    if comparisons.isEmpty { return request }
+                    var (named, leaders) = (request, request.namedLeaders ?? [:])
+                    for comparison in comparisons { leaders[comparison.id] = comparison.best }
+                    named.namedLeaders = leaders
+                    return named
+                })
+        }
+    }
+
+    private func compareLive(
+        _ find: @escaping @Sendable (ControllerMachine) -> [LogComparison],
+        then done: @escaping @Sendable (Result<[LogComparison], Refusal>) -> Void
+    ) {
+        decide {
+            Decision(find($0))
+        } then: { [self] result in
+            guard case .success(let all) = result else { return done(result) }
+            // An only live replica has nothing to be compared with.
+            let alone = all.filter { $0.brokers.count == 1 }
+            let deadline = loop.now.adding(milliseconds: Self.patience)
+            complete(all.filter { $0.brokers.count > 1 }, by: deadline) {
+                done(.success(alone + $0))
+            }
+        }
+    }
+
+    private func complete(
+        _ comparisons: [LogComparison], by deadline: MonotonicTime,
+        pause: Int64 = pauses.lowerBound, _ done: @escaping @Sendable ([LogComparison]) -> Void
+    ) {
+        survey.run(comparisons) { [self] comparisons in
+            let next = loop.now.adding(milliseconds: pause)
+            if next >= deadline || comparisons.allSatisfy(\.isComplete) { return done(comparisons) }
+            _ = loop.schedule(at: next) { [weak self] in
+                self?.complete(
+                    comparisons, by: deadline, pause: min(2 * pause, Self.pauses.upperBound), done)
+            }
+        }
+    }
+
+    /// Submits a decision, and goes on with its result on the loop.
+    private func decide<Response: Sendable>(
+        _ decide: @escaping @Sendable (ControllerMachine) -> Decision<Response>,
+        then next: @escaping @Sendable (Result<Response, Refusal>) -> Void
+    ) {
+        controller?.submit(
+            { machine, _ in decide(machine) },
+            answer: { [loop] result in loop.execute { next(result) } })
+    }
+}

@@ -1,0 +1,173 @@
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPeers
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+/// Carries this node's requests, and those of its clients, to the active controller: in this process or
+/// in another.
+///
+/// Where there is none at the moment, or it cannot be reached, a request waits and tries again, for
+/// as long as it may. A request whose response was lost is sent again. A client's request carries a
+/// `Forwarding`, by which the controller gives it the result of the first attempt.
+///
+/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
+package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
+    private static let pauses: ClosedRange<Int64> = 10...1000
+    /// Between two checks whether the controller that owes a response has a successor.
+    private static let leaderCheckMilliseconds: Int64 = 100
+
+    private let local: ControllerDriver
+    private let quorum: QuorumDriver
+    private let peers: QuorumPeers
+    private let feed: MetadataFeed
+    /// To the controller that was asked last.
+    private var link: PeerLink?
+    private var leaderCheck: TimerToken?
+
+    private var loop: any EventLoop { quorum.loop }
+
+    package init(
+        local: ControllerDriver, quorum: QuorumDriver, peers: QuorumPeers, feed: MetadataFeed
+    ) {
+        self.local = local
+        self.quorum = quorum
+        self.peers = peers
+        self.feed = feed
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    package func call<Request: ControllerRequest>(
+        _ request: Request, from origin: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        loop.execute { [self] in
+            let deadline = loop.now.adding(milliseconds: request.limitMilliseconds)
+            var first = Attempt(
+                request: request, origin: origin, deadline: deadline, answer: answer)
+            if origin.isClient {
+                first.origin.forwarding = Forwarding(id: quorum.log.world.random.next())
+                first.targets = request.targets(in: feed.newest)
+            }
+            attempt(first, pause: Self.pauses.lowerBound)
+        }
+    }
+
+    private struct Attempt<Request: ControllerRequest>: Sendable {
+        let request: Request
+        var origin: RequestOrigin
+        let deadline: MonotonicTime
+        let answer: @Sendable (Result<Request.Response, Refusal>) -> Void
+        var targets: [ExactString: UUID128] = [:]
+
+        /// The attempt after one that may have been carried out.
+        var repeated: Attempt {
+            var next = self
+            next.origin.forwarding?.targets = targets
+            return next
+        }
+    }
+
+    private func attempt<Request>(_ attempt: Attempt<Request>, pause: Int64) {
+        let request = attempt.request.sent(knowing: feed.newest)
+        let origin = attempt.origin
+        let retry: @Sendable (Refusal) -> Void = { [self] refusal in
+            loop.execute { [self] in tryAgain(attempt.repeated, after: pause, refusal) }
+        }
+        let succeed: @Sendable (Request.Response) -> Void = { response in
+            guard Request.isOutdated(response) else { return attempt.answer(.success(response)) }
+            retry(Refusal(.requestTimedOut, "this node's metadata is behind the controller's"))
+        }
+        if case .leader = quorum.machine.role {
+            use(nil)
+            return local.call(request, from: origin) { result in
+                switch result {
+                case .success(let response): succeed(response)
+                case .failure(let refusal) where refusal.code == .notController: retry(refusal)
+                case .failure: attempt.answer(result)
+                }
+            }
+        }
+        guard let leader = quorum.machine.knownLeader, let link = peers.link(to: leader) else {
+            let refusal = Refusal(.notController, "no active controller is known")
+            return tryAgain(attempt, after: pause, refusal)
+        }
+        use(link)
+        // Not the limit that a client gives: its end would have the requests of others carried out twice.
+        let time = Request.answerMilliseconds
+        let received: (Result<Request.Response, PeerFailure>) -> Void = { [self] result in
+            watchLeader()
+            switch result {
+            case .success(let response) where response.isOfNoController:
+                retry(Refusal(.notController, "node \(leader.id) is not the active controller"))
+            case .success(let response): succeed(response)
+            case .failure(.unsupported(let reason)):
+                attempt.answer(.failure(Refusal(.unsupportedVersion, reason)))
+            case .failure(let reason):
+                retry(Refusal(.requestTimedOut, "controller \(leader.id): \(reason)"))
+            }
+        }
+        if let client = origin.client {
+            let envelope = EnvelopeRequest(
+                around: request, version: origin.version, of: client, forwarding: origin.forwarding)
+            link.call(envelope, within: time) { result in
+                received(result.flatMap { $0.content(version: origin.version) })
+            }
+        } else {
+            link.call(request, within: time, received)
+        }
+        watchLeader()
+    }
+
+    /// Who waits for a controller that is silent, but not gone, asks its successor.
+    private func use(_ next: PeerLink?) {
+        let last = link
+        link = next
+        if let last, last !== next { last.close() }
+    }
+
+    /// Keeps a timer running for as long as requests wait on the link. There may be no further request
+    /// that would notice a new controller.
+    private func watchLeader() {
+        guard link?.isIdle == false else {
+            if let timer = leaderCheck.take() { loop.cancel(timer) }
+            return
+        }
+        if leaderCheck != nil { return }
+        let time = loop.now.adding(milliseconds: Self.leaderCheckMilliseconds)
+        leaderCheck = loop.schedule(at: time) { [weak self] in self?.checkLeader() }
+    }
+
+    private func checkLeader() {
+        leaderCheck = nil
+        if case .leader = quorum.machine.role {
+            use(nil)
+        } else if let next = quorum.machine.knownLeader.flatMap({ peers.link(to: $0) }) {
+            use(next)
+        }
+        watchLeader()
+    }
+
+    private func tryAgain<Request>(
+        _ attempt: Attempt<Request>, after pause: Int64, _ refusal: Refusal
+    ) {
+        let time = loop.now.adding(milliseconds: pause)
+        if time >= attempt.deadline {
+            return attempt.answer(.failure(Refusal(.requestTimedOut, refusal.message)))
+        }
+        _ = loop.schedule(at: time) { [self] in
+            self.attempt(attempt, pause: min(2 * pause, Self.pauses.upperBound))
+        }
+    }
+}
+
+extension ResponseMessage {
+    /// Some part of it says that the node that was asked is not the active controller.
+    fileprivate var isOfNoController: Bool {
+        var isFound = false
+        forEachErrorCode(version: Self.versions.upperBound) { code in
+            if code == ErrorCode.notController.rawValue { isFound = true }
+        }
+        return isFound
+    }
+}

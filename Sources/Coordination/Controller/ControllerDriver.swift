@@ -1,0 +1,403 @@
+package import ApusMetadata
+package import ApusNetworking
+package import ApusPrimitives
+internal import ApusRecordFormat
+package import ApusWireProtocol
+internal import Synchronization
+
+/// The cluster's controller, which decides while this node leads the metadata quorum.
+///
+/// States: *inactive*; *waking*, until everything that earlier leaders committed is known here;
+/// *active*; *stopped*, for good. Requests wait in *waking*; in *inactive* and *stopped* they are refused.
+///
+/// The active controller decides on what it has decided before, committed or not, so requests do not
+/// wait for each other. Each is answered when its records are committed, and where the node is a broker,
+/// too, published there: whoever asks this broker next sees them. What is not committed when leadership ends is refused,
+/// for nobody knows what becomes of it.
+///
+/// `@unchecked Sendable`: what changes is touched on the quorum's loop only, or atomic.
+package final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Sendable {
+    private enum Phase: Equatable {
+        case inactive
+        case waking(LeaderEpoch)
+        case active(LeaderEpoch)
+        case stopped(String)
+    }
+
+    /// Something to decide. Exactly one of the two answers it: what `decide` returned, or `refuse`.
+    private struct Job {
+        let decide: () throws(MetadataLogError) -> (@Sendable () -> Void)?
+        let refuse: @Sendable (Refusal) -> Void
+    }
+
+    /// A decision that is not committed yet.
+    private struct Undecided {
+        let end: Offset
+        let answer: @Sendable () -> Void
+        let refuse: @Sendable (Refusal) -> Void
+    }
+
+    /// Requests that may wait for an answer; one more is refused.
+    private static let limit = 10_000
+
+    private let quorum: QuorumDriver
+    private let feed: MetadataFeed
+    private let world: World
+    private let settings: ControllerSettings
+    private let schema: any ConfigurationSchema
+    /// Lives as long as this controller does, so it has no session.
+    private let ownBroker: BrokerID?
+    private let failed: @Sendable (String) -> Void
+
+    private var phase = Phase.inactive
+    /// nil unless active.
+    private var machine: ControllerMachine?
+    private var sessions: BrokerSessions
+    /// Brokers that have asked this controller for something since it is the active one.
+    private var heard: Set<BrokerID> = []
+    private var watch: BrokerWatch?
+    private var sessionTimer: (deadline: MonotonicTime, token: TimerToken)?
+    private let upkeep: ClusterUpkeep
+    private let mutations = MutationThrottle()
+    private var early: [Job] = []
+    private var undecided = Queue<Undecided>()
+    private let waitingCount = Atomic<Int>(0)
+    private let decides = Atomic<Bool>(false)
+    private let uncleanCount = Atomic<Int>(0)
+
+    private var loop: any EventLoop { quorum.loop }
+
+    /// - Parameters:
+    ///   - ownBroker: the broker in this process, if there is one.
+    ///   - failed: called when the metadata log cannot be written.
+    package init(
+        quorum: QuorumDriver, feed: MetadataFeed, world: World, settings: ControllerSettings,
+        schema: any ConfigurationSchema, intervals: ControllerIntervals, ownBroker: BrokerID?,
+        failed: @escaping @Sendable (String) -> Void
+    ) {
+        self.quorum = quorum
+        self.feed = feed
+        self.world = world
+        self.settings = settings
+        self.schema = schema
+        self.ownBroker = ownBroker
+        self.failed = failed
+        sessions = BrokerSessions(timeout: intervals.session)
+        upkeep = ClusterUpkeep(loop: quorum.loop, log: world.log, intervals)
+        upkeep.controller = self
+        if !settings.isAlone {
+            upkeep.elections = ComparedElections(
+                controller: self, survey: LogEndSurvey(network: quorum.peers.network),
+                log: world.log)
+        }
+    }
+
+    /// Looks after the brokers' processes, too. Before anything else is called.
+    ///
+    /// - Parameter network: the quorum's.
+    package func watchBrokers(over network: any Network) {
+        let watch = BrokerWatch(network: network, own: ownBroker) { [weak self] id, epoch in
+            self?.fenceGone(id, epoch)
+        }
+        self.watch = watch
+        feed.follow { before, now in
+            // That costs nothing where nothing has changed them.
+            if now.brokers != before.brokers { watch.update(now.brokers) }
+        }
+    }
+
+    /// Whether it is active. From any thread.
+    package var isActive: Bool { decides.load(ordering: .relaxed) }
+
+    /// How often it has elected a leader that was out of sync. From any thread.
+    package var uncleanElections: Int { uncleanCount.load(ordering: .relaxed) }
+
+    // MARK: Requests
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    package func call<Request: ControllerRequest>(
+        _ request: Request, from origin: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        upkeep.prepare(request) { [self] result in
+            switch result {
+            case .success(let prepared): decide(prepared, from: origin, answer)
+            case .failure(let refusal): answer(.failure(refusal))
+            }
+        }
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    private func decide<Request: ControllerRequest>(
+        _ request: Request, from origin: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        submit(
+            { [self] machine, context in
+                mutations.apply(
+                    to: request.decide(machine, context, from: origin), on: request, from: origin,
+                    in: machine.image, at: loop.now)
+            }, answer: answer,
+            decided: { [self] response in
+                if let broker = request.livingBroker(response) {
+                    heard.insert(broker)
+                    noteLife(of: broker)
+                }
+            })
+    }
+
+    /// Decides, has the records committed and published, and then calls `answer`. From any thread.
+    ///
+    /// - Parameters:
+    ///   - decide: pure; gets the machine as all decisions before it left it.
+    ///   - decided: called on the quorum's loop after the decision.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    package func submit<Response: Sendable>(
+        _ decide: @escaping @Sendable (ControllerMachine, DecisionContext) -> Decision<Response>,
+        answer: @escaping @Sendable (Result<Response, Refusal>) -> Void,
+        decided: @escaping @Sendable (Response) -> Void = { _ in }
+    ) {
+        let count = waitingCount.add(1, ordering: .relaxed).newValue
+        let finish: @Sendable (Result<Response, Refusal>) -> Void = { [self] result in
+            waitingCount.subtract(1, ordering: .relaxed)
+            answer(result)
+        }
+        if count > Self.limit {
+            let text = "\(Self.limit) requests wait for the controller"
+            return finish(.failure(Refusal(.requestTimedOut, text)))
+        }
+        loop.execute { [self] in
+            run(
+                Job(
+                    decide: { [self] () throws(MetadataLogError) in
+                        guard let response = try carryOut(decide) else { return nil }
+                        decided(response)
+                        return { finish(.success(response)) }
+                    },
+                    refuse: { finish(.failure($0)) }))
+        }
+    }
+
+    private func run(_ job: Job) {
+        switch phase {
+        case .inactive: job.refuse(Self.notController)
+        case .stopped(let reason): job.refuse(Refusal(.kafkaStorageError, reason))
+        case .waking: early.append(job)
+        case .active:
+            do throws(MetadataLogError) {
+                guard let answer = try job.decide() else { return job.refuse(Self.notController) }
+                // A decision without records may rest on others that are not committed yet.
+                undecided.append(
+                    Undecided(end: quorum.nextOffset, answer: answer, refuse: job.refuse))
+                release(upTo: quorum.machine.highWatermark ?? .zero)
+            } catch {
+                // The caller retries at the next controller.
+                if error.isNoSpace, quorum.resign(because: "\(error)") {
+                    return job.refuse(Self.notController)
+                }
+                // What the log does not take refuses this job alone, as long as the log is as it was.
+                if let refusal = error.refusal { return job.refuse(refusal) }
+                stop("\(error)")
+                job.refuse(Refusal(.kafkaStorageError, "\(error)"))
+                failed("\(error)")
+            }
+        }
+    }
+
+    private static let notController = Refusal(
+        .notController, "this node is not the active controller")
+
+    /// One decision: its records are appended and become the machine's state. Returns nil where this
+    /// node does not lead any more.
+    ///
+    /// Records that need not stand together may lie in several batches. Where the log does not take one
+    /// of these, the ones before it count.
+    private func carryOut<Response>(
+        _ decide: (ControllerMachine, DecisionContext) -> Decision<Response>
+    ) throws(MetadataLogError) -> Response? {
+        guard case .active(let epoch) = phase, let (decision, batches) = try plan(decide) else {
+            return nil
+        }
+        if decision.writesVoters { quorum.step(.dynamicVotersAsked) }
+        for batch in batches {
+            let base = quorum.nextOffset
+            guard try quorum.append(batch, epoch: epoch) else { return nil }
+            do throws(MetadataReplayError) {
+                try machine?.replay(batch.records, at: base, epoch: epoch)
+            } catch {
+                throw .replay(error)
+            }
+        }
+        // An append may end the leadership. Then another leader's records can be committed at these offsets.
+        guard phase == .active(epoch) else { return nil }
+        for case .partitionChange(let change) in decision.records
+        where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
+            uncleanCount.add(1, ordering: .relaxed)
+        }
+        // Who acts on changes follows the committed records.
+        _ = machine?.takeChanges()
+        let records = batches.lazy.flatMap(\.records)
+        if records.contains(where: { machine?.callsForUpkeep($0) == true }) { upkeep.look() }
+        return decision.response
+    }
+
+    /// Apart from `carryOut`, which changes the machine: with two owners of it, each replay would copy.
+    private func plan<Response>(
+        _ decide: (ControllerMachine, DecisionContext) -> Decision<Response>
+    ) throws(MetadataLogError) -> (Decision<Response>, [MetadataLogCodec.Batch])? {
+        guard let machine else { return nil }
+        let (sessions, heard, now) = (sessions, heard, loop.now)
+        let (voters, own) = (quorum.machine.voters, quorum.machine.settings.replica.id)
+        let decision = decide(
+            machine,
+            DecisionContext(
+                random: world.random, nextOffset: quorum.nextOffset,
+                isLiving: { sessions.isLiving($0, at: now) }, isHeard: heard.contains,
+                otherVoters: { voters.without(own).voters.map(\.id) },
+                kraftVersion: quorum.machine.log.voters.kraftVersion,
+                unreadyVoters: { [quorum] in quorum.machine.unreadyVoters }))
+        let batches = MetadataLogCodec.batches(
+            of: decision.records, at: machine.image.metadataVersion)
+        if decision.isAtomic, batches.count > 1 {
+            throw .changeTooLarge(bytes: batches.reduce(0) { $0 + $1.size })
+        }
+        return (decision, batches)
+    }
+
+    /// Answers what is committed. Where there is a broker, too, it is published first: a client that asks
+    /// this node next sees it.
+    private func release(upTo committed: Offset) {
+        while let first = undecided.first, first.end <= committed {
+            undecided.popFirst()
+            if ownBroker == nil {
+                first.answer()
+            } else {
+                feed.whenApplied(first.end) { _ in first.answer() }
+            }
+        }
+    }
+
+    // MARK: The quorum
+
+    package func committed(upTo offset: Offset) {
+        feed.advance(to: offset)
+        release(upTo: offset)
+    }
+
+    package func leadershipBegan(_ epoch: LeaderEpoch, committed: Offset) {
+        if case .stopped = phase { return }
+        phase = .waking(epoch)
+        feed.whenApplied(committed) { [self] replay in
+            loop.execute { [self] in activate(epoch, replay) }
+        }
+    }
+
+    private func activate(_ epoch: LeaderEpoch, _ replay: MetadataReplay) {
+        guard phase == .waking(epoch) else { return }
+        let machine = ControllerMachine(from: replay, settings: settings, schema: schema)
+        do throws(ActivationError) {
+            let activation = try machine.activate()
+            self.machine = machine
+            phase = .active(epoch)
+            decides.store(true, ordering: .relaxed)
+            let others = machine.image.brokers.values.filter { $0.id != ownBroker && !$0.isFenced }
+            sessions.begin(others.map(\.id), heard: quorum.machine.lastHeard, at: loop.now)
+            watchSessions()
+            submitFirst(activation)
+            for (id, epoch) in watch?.allGone ?? [] { fenceGone(id, epoch) }
+            let waiting = early
+            early = []
+            for job in waiting { run(job) }
+            if phase == .active(epoch) { upkeep.start() }
+        } catch {
+            stop("\(error)")
+            failed("\(error)")
+        }
+    }
+
+    private func submitFirst(_ activation: Decision<Void>) {
+        run(
+            Job(
+                decide: { [self] () throws(MetadataLogError) in
+                    guard try carryOut({ _, _ in activation }) != nil else { return nil }
+                    return {}
+                },
+                refuse: { _ in }))
+    }
+
+    package func leadershipEnded(_ epoch: LeaderEpoch) {
+        guard phase == .waking(epoch) || phase == .active(epoch) else { return }
+        deactivate(.inactive, Self.notController)
+    }
+
+    package func logBegins(with snapshot: MetadataSnapshot) { feed.goOn(from: snapshot) }
+
+    package func logLost(_ reason: String) { stop(reason) }
+
+    private func deactivate(_ next: Phase, _ refusal: Refusal) {
+        phase = next
+        machine = nil
+        heard = []
+        decides.store(false, ordering: .relaxed)
+        if let sessionTimer { loop.cancel(sessionTimer.token) }
+        sessionTimer = nil
+        upkeep.stop()
+        let waiting = early
+        early = []
+        while let decision = undecided.popFirst() { decision.refuse(refusal) }
+        for job in waiting { job.refuse(refusal) }
+    }
+
+    private func stop(_ reason: String) {
+        deactivate(.stopped(reason), Refusal(.kafkaStorageError, reason))
+    }
+
+    // MARK: Brokers
+
+    private func noteLife(of broker: BrokerID) {
+        guard case .active = phase, broker != ownBroker else { return }
+        sessions.renew(broker, at: loop.now)
+        watchSessions()
+    }
+
+    private func watchSessions() {
+        guard let deadline = sessions.deadline else { return }
+        if let sessionTimer {
+            // It looks again when it runs.
+            if sessionTimer.deadline <= deadline { return }
+            loop.cancel(sessionTimer.token)
+        }
+        let token = loop.schedule(at: deadline) { [weak self] in self?.fenceSilentBrokers() }
+        sessionTimer = (deadline, token)
+    }
+
+    private func fenceSilentBrokers() {
+        sessionTimer = nil
+        guard let image = machine?.image else { return }
+        for id in sessions.takeExpired(at: loop.now) {
+            guard let broker = image.broker(id), !broker.isFenced else { continue }
+            fence(id, broker.epoch, "is silent")
+        }
+        watchSessions()
+    }
+
+    private func fenceGone(_ id: BrokerID, _ epoch: BrokerEpoch) {
+        guard let broker = machine?.image.broker(id), broker.epoch == epoch, !broker.isFenced else {
+            return
+        }
+        fence(id, epoch, "has ended")
+    }
+
+    private func fence(_ id: BrokerID, _ epoch: BrokerEpoch, _ reason: String) {
+        world.log(.warn, "broker \(id) \(reason): it is fenced, and leads nothing any more")
+        submit(
+            { machine, _ in
+                let fencing = try? machine.fenceBroker(id, epoch: epoch)
+                return fencing ?? Decision(())
+            },
+            answer: { [self] result in
+                // Refused, as on a full disk: it is fenced when this session has ended, too.
+                if case .failure = result { loop.execute { [self] in noteLife(of: id) } }
+            })
+    }
+}

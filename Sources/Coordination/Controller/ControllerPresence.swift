@@ -1,0 +1,81 @@
+package import ApusMetadata
+package import ApusNetworking
+package import ApusPrimitives
+package import ApusRecordFormat
+package import ApusSecurity
+internal import ApusWireProtocol
+internal import Synchronization
+
+/// Makes this controller known to the cluster: what it can work with, and where it is reached (KIP-919).
+///
+/// It registers once in its life, with the active controller, which may be itself. It waits until the
+/// cluster is at a `metadata.version` that has such records, and tries again until it is told that it is
+/// done.
+package final class ControllerPresence: Sendable {
+    /// Between two attempts, in milliseconds.
+    private static let pauses: ClosedRange<Int64> = 100...120_000
+
+    private let request: ControllerRegistrationRequest
+    private let feed: MetadataFeed
+    private let channel: ControllerChannel
+    private let loop: any EventLoop
+    private let hasBegun = Atomic<Bool>(false)
+
+    /// - Parameter endpoints: where other nodes reach this controller.
+    package init(
+        of node: BrokerID, at endpoints: [QuorumVoter.Endpoint],
+        securityProtocol: (_ listener: String) -> SecurityProtocol, feed: MetadataFeed,
+        channel: ControllerChannel, loop: any EventLoop, random: any RandomSource
+    ) {
+        var request = ControllerRegistrationRequest()
+        request.controllerId = node.rawValue
+        request.incarnationId = .random(random)
+        request.listeners = endpoints.map { endpoint in
+            var listener = ControllerRegistrationRequest.Listener()
+            (listener.name, listener.host) = (endpoint.name, endpoint.host)
+            listener.port = endpoint.port
+            listener.securityProtocol = securityProtocol(endpoint.name).rawValue
+            return listener
+        }
+        request.features = SupportedFeatures.all.map { range in
+            var feature = ControllerRegistrationRequest.Feature()
+            feature.name = range.name
+            feature.minSupportedVersion = range.minimum
+            feature.maxSupportedVersion = range.maximum
+            return feature
+        }
+        self.request = request
+        self.feed = feed
+        self.channel = channel
+        self.loop = loop
+    }
+
+    /// Whether the image has this registration, and so everything that was committed before the process began.
+    package func isShown(in image: MetadataImage) -> Bool {
+        image.controllers[BrokerID(request.controllerId)]?.incarnationID == request.incarnationId
+    }
+
+    /// Before the feed runs.
+    package func start() {
+        feed.follow { [weak self] _, image in
+            guard let self, image.metadataVersion.hasControllers,
+                !self.hasBegun.exchange(true, ordering: .relaxed)
+            else { return }
+            register(pause: Self.pauses.lowerBound)
+        }
+    }
+
+    private func register(pause: Int64) {
+        channel.ask(request) { [weak self] result in
+            if case .success(let response) = result, response.errorCode == 0 { return }
+            guard let self else { return }
+            loop.execute { self.registerLater(pause) }
+        }
+    }
+
+    private func registerLater(_ pause: Int64) {
+        _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [weak self] in
+            self?.register(pause: min(2 * pause, Self.pauses.upperBound))
+        }
+    }
+}

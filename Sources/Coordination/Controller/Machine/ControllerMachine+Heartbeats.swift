@@ -1,0 +1,72 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+extension ControllerMachine {
+    /// Answers a broker that says it lives, and gives it what it wants: to lead partitions once it
+    /// knows of its own registration, to lead none, or to stop.
+    ///
+    /// A broker that wants to stop leads nothing any more when this is committed, so it may stop at
+    /// once.
+    package func brokerHeartbeat(
+        _ request: BrokerHeartbeatRequest
+    ) -> Decision<BrokerHeartbeatResponse> {
+        var response = BrokerHeartbeatResponse()
+        let (id, epoch) = (BrokerID(request.brokerId), BrokerEpoch(request.brokerEpoch))
+        do throws(Refusal) {
+            let broker = try current(id, epoch)
+            response.isCaughtUp = request.currentMetadataOffset >= epoch.rawValue
+            response.shouldShutDown = request.wantShutDown
+            let losses =
+                request.wantShutDown ? [] : lossOfDirectories(request.offlineLogDirs, of: broker)
+            let hasNoDirectory =
+                !broker.directories.isEmpty
+                && broker.directories.allSatisfy(request.offlineLogDirs.contains)
+            // Who has just lost a directory leads after the next heartbeat: only then is it known what it can lead.
+            response.isFenced =
+                request.wantShutDown || request.wantFence || hasNoDirectory
+                || broker.isFenced && (!response.isCaughtUp || !losses.isEmpty)
+            let change =
+                response.isFenced
+                ? try fenceBroker(id, epoch: epoch) : try unfenceBroker(id, epoch: epoch)
+            let cordons = cordoning(request.cordonedLogDirs, of: broker)
+            return Decision(response, records: losses + cordons + change.records, isAtomic: false)
+        } catch {
+            response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
+            return Decision(response)
+        }
+    }
+
+    /// Records the log directories that a broker reports as cordoned, if they have changed.
+    private func cordoning(_ reported: [UUID128]?, of broker: BrokerImage) -> [MetadataRecord] {
+        guard let reported, image.metadataVersion >= .withCordons else { return [] }
+        let cordoned = broker.directories.filter(reported.contains)
+        if cordoned == broker.cordonedDirectories { return [] }
+        var record = BrokerRegistrationChangeRecord()
+        (record.brokerId, record.brokerEpoch) = (broker.id.rawValue, broker.epoch.rawValue)
+        record.cordonedLogDirs = cordoned
+        return [.brokerRegistrationChange(record)]
+    }
+
+    /// The broker cannot use log directories any more that it registered: its replicas there lead nothing,
+    /// and are in sync only where nobody else is.
+    private func lossOfDirectories(
+        _ offline: [UUID128], of broker: BrokerImage
+    ) -> [MetadataRecord] {
+        let lost = broker.directories.filter(offline.contains)
+        if lost.isEmpty { return [] }
+        var record = BrokerRegistrationChangeRecord()
+        (record.brokerId, record.brokerEpoch) = (broker.id.rawValue, broker.epoch.rawValue)
+        record.logDirs = broker.directories.filter { !lost.contains($0) }
+        // While a registration names no directory, it says nothing of them.
+        if record.logDirs.isEmpty { return [] }
+        let changes = partitionChanges(.lost(broker.id)) { partition in
+            guard let directory = partition.directory(on: broker.id), lost.contains(directory)
+            else {
+                return nil
+            }
+            return loss(of: broker.id, by: partition)
+        }
+        return changes + [.brokerRegistrationChange(record)]
+    }
+}

@@ -1,0 +1,22 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+
+extension MetadataImage {
+    /// The directories that get no new replicas (KIP-1066), separated by commas; `*` for all.
+    private static let cordonedSetting = "cordoned.log.dirs"
+
+    /// Whether a broker gets no new replicas: all of its log directories are cordoned.
+    ///
+    /// Kafka's brokers report that in their heartbeats. For the others, the dynamic settings decide.
+    func isCordoned(_ broker: BrokerImage) -> Bool {
+        if let reported = broker.cordonedDirectories, !broker.directories.isEmpty {
+            return broker.directories.allSatisfy(reported.contains)
+        }
+        let own = configuration(of: ConfigResource(.broker, "\(broker.id)"))
+        let setting =
+            own[Self.cordonedSetting] ?? configuration(of: .clusterDefault)[Self.cordonedSetting]
+        guard let setting else { return false }
+        let paths = setting.split(separator: ",").map { $0.filter { $0 != " " } }
+        return paths.contains("*") || Set(paths).count >= max(broker.directories.count, 1)
+    }
+}

@@ -1,0 +1,184 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// A change of one partition: what somebody wants of it, and what follows from that.
+///
+/// Whoever makes one changes `after`. `record` then
+/// 1. ends a reassignment once the new replicas are in sync and enough of the old ones are: the others go;
+/// 2. keeps the eligible leader replicas (KIP-966): who has left an in-sync set that is smaller than acks=all asks for still
+///    has all that is committed, unless it restarted uncleanly. Without that feature the last member of the in-sync set stays;
+/// 3. chooses the leader, the first that there is: the first replica, where that is preferred; the present leader; the first
+///    replica in sync; if none is left, the first one eligible; the replica that an unclean election names; the last
+///    leader, if there is no other replica to compare it with; nobody.
+///
+/// The record names a leader, and so begins a leader epoch, exactly when the leader changes or is lost
+/// and when a replica leaves the assignment.
+struct PartitionChange {
+    enum Election: Equatable {
+        /// Only where the present leader cannot go on.
+        case ifNeeded
+        /// The first replica leads, if it can.
+        case preferred
+        /// This replica leads if no in-sync or eligible one can. See `LogComparison`.
+        case unclean(BrokerID)
+    }
+
+    private let before: PartitionImage
+    var after: PartitionImage
+    var election = Election.ifNeeded
+
+    init(_ partition: PartitionImage) { (before, after) = (partition, partition) }
+
+    /// The record that makes the change, after which `after` is what the partition will be; nil where nothing
+    /// changes.
+    ///
+    /// - Parameter passing: a broker whose state changes with the same records.
+    mutating func record(
+        of topic: TopicID, in image: MetadataImage, _ passing: PassingBroker? = nil
+    ) -> MetadataRecord? {
+        if after.isBeingReassigned { endReassignment(image.configuredMinimumInSync(of: topic)) }
+        let minimum = image.minimumInSync(of: topic).map { min($0, after.originalReplicaCount) }
+        keepEligible(minimum, passing)
+        chooseLeader(in: image, passing)
+        noteLeadership(minimum)
+        if after == before { return nil }
+        var record = PartitionChangeRecord()
+        record.topicId = topic
+        record.partitionId = before.index.rawValue
+        if after.leader != before.leader || !before.replicas.allSatisfy(after.replicas.contains) {
+            record.leader = after.leader.rawValue
+            after.leaderEpoch = LeaderEpoch(before.leaderEpoch.rawValue &+ 1)
+        }
+        after.partitionEpoch = PartitionEpoch(before.partitionEpoch.rawValue &+ 1)
+        record.isr = changed { $0.isr }
+        record.replicas = changed { $0.replicas }
+        record.addingReplicas = changed { $0.addingReplicas }
+        record.removingReplicas = changed { $0.removingReplicas }
+        record.eligibleLeaderReplicas = changed { $0.eligibleLeaderReplicas }
+        record.lastKnownElr = changed { $0.lastKnownEligibleLeaderReplicas }
+        if after.leaderRecoveryState != before.leaderRecoveryState {
+            record.leaderRecoveryState = after.leaderRecoveryState.rawValue
+        }
+        if image.metadataVersion.recordsDirectories, after.directories != before.directories {
+            record.directories = after.directories
+        }
+        return .partitionChange(record)
+    }
+
+    private func changed(_ list: (PartitionImage) -> [BrokerID]) -> [Int32]? {
+        list(after) == list(before) ? nil : list(after).map(\.rawValue)
+    }
+
+    /// A replica that stays may be out of sync (KAFKA-19975), unless the replication factor shrinks or
+    /// the in-sync set would be too small for acks=all.
+    private mutating func endReassignment(_ minimum: Int) {
+        let staying = after.replicas.filter { !after.removingReplicas.contains($0) }
+        let lagging = staying.filter { !after.isr.contains($0) }
+        let inSyncCount = staying.count - lagging.count
+        let canSpareLagging =
+            !lagging.contains(where: after.addingReplicas.contains)
+            && staying.count >= after.originalReplicaCount && inSyncCount >= minimum
+        guard inSyncCount > 0, lagging.isEmpty || canSpareLagging else { return }
+        after.isr.removeAll { !staying.contains($0) }
+        after.assign(staying)
+        (after.addingReplicas, after.removingReplicas) = ([], [])
+    }
+
+    /// - Parameter minimum: how many must be in sync for acks=all; nil without eligible leader replicas.
+    private mutating func keepEligible(_ minimum: Int?, _ passing: PassingBroker?) {
+        guard minimum != nil else {
+            // Only it has the records.
+            if after.isr.isEmpty { after.isr = before.isr }
+            return
+        }
+        let known = before.eligibleLeaderReplicas
+        after.eligibleLeaderReplicas = (known + before.isr.filter { !known.contains($0) }).filter {
+            after.replicas.contains($0) && !after.isr.contains($0) && !passing.isLost($0)
+        }
+    }
+
+    /// Once as many are in sync as acks=all asks for, records are committed that others do not have.
+    private mutating func noteLeadership(_ minimum: Int?) {
+        if after.isr.count >= minimum ?? 1 { after.eligibleLeaderReplicas = [] }
+        if after.leader != .none {
+            after.lastKnownEligibleLeaderReplicas = []
+        } else if before.leader != .none, minimum != nil {
+            after.lastKnownEligibleLeaderReplicas = [before.leader]
+        }
+    }
+
+    private mutating func chooseLeader(in image: MetadataImage, _ passing: PassingBroker?) {
+        let able = zip(after.replicas, after.directories).filter { replica, directory in
+            passing.canLead(replica, from: directory, in: image)
+        }.map(\.0)
+        let clean = able.filter(after.isr.contains)
+        if election == .preferred, let first = after.replicas.first, clean.first == first {
+            after.leader = first
+        } else if clean.contains(after.leader) {
+            return
+        } else if let next = clean.first {
+            after.leader = next
+        } else if after.isr.isEmpty, let next = able.first(where: isEligible) {
+            (after.leader, after.isr) = (next, [next])
+            after.eligibleLeaderReplicas.removeAll { $0 == next }
+        } else if let next = able.first(where: {
+            election == .unclean($0) || isLastKnownAndAlone($0, in: image)
+        }) {
+            (after.leader, after.isr, after.eligibleLeaderReplicas) = (next, [next], [])
+            // A replica that has always been alone has nothing to be compared with.
+            if after.replicas.count > 1 { after.leaderRecoveryState = .recovering }
+        } else {
+            after.leader = .none
+        }
+    }
+
+    private func isEligible(_ broker: BrokerID) -> Bool {
+        after.eligibleLeaderReplicas.contains(broker)
+    }
+
+    /// Whether the broker led last, no replica is known to have all records, and no other replica's
+    /// broker is registered.
+    private func isLastKnownAndAlone(_ broker: BrokerID, in image: MetadataImage) -> Bool {
+        after.isr.isEmpty && after.eligibleLeaderReplicas.isEmpty
+            && before.lastKnownEligibleLeaderReplicas == [broker]
+            && after.replicas.allSatisfy { $0 == broker || image.broker($0) == nil }
+    }
+}
+
+/// A broker that goes or comes with the records that are being made: the image does not say it yet.
+enum PassingBroker {
+    case going(BrokerID)
+    /// As `going`, and what it had last may be lost: it did not stop cleanly.
+    case lost(BrokerID)
+    case coming(BrokerID)
+}
+
+extension PassingBroker? {
+    /// Whether a broker is there to lead partitions, with the log directory of its replica.
+    fileprivate func canLead(
+        _ id: BrokerID, from directory: UUID128, in image: MetadataImage
+    ) -> Bool {
+        guard let broker = image.broker(id), broker.hasOnline(directory) else { return false }
+        switch self {
+        case .going(id)?, .lost(id)?: return false
+        case .coming(id)?: return true
+        default: return broker.isActive
+        }
+    }
+
+    fileprivate func isLost(_ id: BrokerID) -> Bool {
+        if case .lost(id)? = self { true } else { false }
+    }
+}
+
+extension PartitionImage {
+    /// Replaces the assignment. Replicas that stay keep their log directories.
+    mutating func assign(
+        _ replicas: [BrokerID],
+        directoryOfNew: (BrokerID) -> UUID128 = { _ in DirectoryID.unassigned }
+    ) {
+        directories = replicas.map { directory(on: $0) ?? directoryOfNew($0) }
+        self.replicas = replicas
+    }
+}

@@ -1,0 +1,84 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusWireProtocol
+
+/// A request that a node sends to the controller on its own behalf. It may be sent twice.
+protocol NodeControllerRequest: ControllerRequest {}
+
+extension NodeControllerRequest {
+    /// A connection that died silently is replaced before a session of the default length is over.
+    package static var answerMilliseconds: Int64 { 5000 }
+}
+
+extension BrokerRegistrationRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<BrokerRegistrationResponse> { machine.registerBroker(self, context) }
+
+    package func sent(knowing image: MetadataImage) -> Self {
+        var request = self
+        request.seenEpoch = image.broker(BrokerID(brokerId))?.epoch ?? BrokerEpoch.none
+        return request
+    }
+
+    package static func isOutdated(_ response: BrokerRegistrationResponse) -> Bool {
+        response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
+    }
+}
+
+extension BrokerHeartbeatRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<BrokerHeartbeatResponse> { machine.brokerHeartbeat(self) }
+
+    package func livingBroker(_ response: BrokerHeartbeatResponse) -> BrokerID? {
+        wantShutDown || wantFence || response.errorCode != 0 ? nil : BrokerID(brokerId)
+    }
+    // The next one says the same.
+    package var limitMilliseconds: Int64 { 5000 }
+}
+
+extension AllocateProducerIdsRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AllocateProducerIdsResponse> { machine.allocateProducerIds(self) }
+}
+
+extension AssignReplicasToDirsRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AssignReplicasToDirsResponse> { machine.assignReplicasToDirs(self) }
+}
+
+extension AlterPartitionRequest: NodeControllerRequest {
+    /// Earlier ones name topics, not their ids.
+    package static var servedVersions: ClosedRange<Int16> { 2...versions.upperBound }
+
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterPartitionResponse> { machine.alterPartition(self) }
+}
+
+extension ControllerRegistrationRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<ControllerRegistrationResponse> { machine.registerController(self) }
+}
+
+/// The answer of a controller, with one error code for all that was asked.
+package protocol CodedResponse: RefusableResponse {}
+
+extension BrokerRegistrationResponse: CodedResponse {}
+extension BrokerHeartbeatResponse: CodedResponse {}
+extension AllocateProducerIdsResponse: CodedResponse {}
+extension AssignReplicasToDirsResponse: CodedResponse {}
+extension AlterPartitionResponse: CodedResponse {}
+extension ControllerRegistrationResponse: CodedResponse {}
+
+extension ControllerRequest where Response: CodedResponse {
+    package func refused(_ refusal: Refusal) -> Response {
+        var response = Response()
+        response.errorCode = refusal.code.rawValue
+        return response
+    }
+}

@@ -1,0 +1,249 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusRecordFormat
+package import ApusWireProtocol
+
+/// What nodes of the quorum ask each other, without its form on the wire.
+///
+/// Fields are as the sender gave them: the machine checks them. The cluster id, the topic and the
+/// partition are the translation's to check.
+package enum QuorumRequest: Sendable {
+    case vote(Vote)
+    case beginEpoch(BeginEpoch)
+    case endEpoch(EndEpoch)
+    case fetch(Fetch)
+    case fetchSnapshot(FetchSnapshot)
+    /// Which versions of `kraft.version` do you know? On the wire this is ApiVersions.
+    case kraftVersions
+    case addVoter(AddVoter)
+    case removeVoter(QuorumReplica)
+    case updateVoter(UpdateVoter)
+
+    /// The node that asks, where the request tells.
+    package var sender: BrokerID? {
+        switch self {
+        case .vote(let request): request.candidate.id
+        case .beginEpoch(let request): request.leader.id
+        case .endEpoch(let request): request.leader.id
+        case .fetch(let request): request.replica?.id
+        case .fetchSnapshot(let request): request.replica?.id
+        case .updateVoter(let request): request.voter.id
+        case .kraftVersions, .addVoter, .removeVoter: nil
+        }
+    }
+
+    package struct Vote: Sendable {
+        package var candidate: QuorumReplica
+        package var epoch: LeaderEpoch
+        /// Whom the candidate means to ask; nil or zero parts are not checked.
+        package var voter: QuorumReplica?
+        package var lastEpoch: LeaderEpoch
+        package var logEnd: Offset
+        /// Asks whether an election would be won. Changes no vote.
+        package var isPreVote: Bool
+
+        package init(
+            candidate: QuorumReplica, epoch: LeaderEpoch, voter: QuorumReplica?,
+            lastEpoch: LeaderEpoch, logEnd: Offset, isPreVote: Bool
+        ) {
+            self.candidate = candidate
+            self.epoch = epoch
+            self.voter = voter
+            self.lastEpoch = lastEpoch
+            self.logEnd = logEnd
+            self.isPreVote = isPreVote
+        }
+    }
+
+    /// A new leader makes itself known.
+    package struct BeginEpoch: Sendable {
+        package var leader: QuorumPeer
+        package var epoch: LeaderEpoch
+        package var voter: QuorumReplica?
+
+        package init(leader: QuorumPeer, epoch: LeaderEpoch, voter: QuorumReplica?) {
+            self.leader = leader
+            self.epoch = epoch
+            self.voter = voter
+        }
+    }
+
+    /// A leader resigns.
+    package struct EndEpoch: Sendable {
+        package var leader: QuorumPeer
+        package var epoch: LeaderEpoch
+        /// Who should stand for election, the best first.
+        package var successors: [QuorumReplica]
+
+        package init(leader: QuorumPeer, epoch: LeaderEpoch, successors: [QuorumReplica]) {
+            self.leader = leader
+            self.epoch = epoch
+            self.successors = successors
+        }
+    }
+
+    package struct Fetch: Sendable, Equatable {
+        /// Nil for an observer without an id.
+        package var replica: QuorumReplica?
+        package var epoch: LeaderEpoch
+        /// The end of the replica's log. A voter promises that everything below is synced.
+        package var offset: Offset
+        package var lastEpoch: LeaderEpoch
+        /// How long the answer may wait for news, in milliseconds.
+        package var maxWaitMilliseconds: Int32
+        /// The high watermark that the replica knows: `.none` for none. Nil where the request's
+        /// version cannot say it.
+        package var highWatermark: Offset?
+
+        package init(
+            replica: QuorumReplica?, epoch: LeaderEpoch, offset: Offset, lastEpoch: LeaderEpoch,
+            maxWaitMilliseconds: Int32, highWatermark: Offset?
+        ) {
+            self.replica = replica
+            self.epoch = epoch
+            self.offset = offset
+            self.lastEpoch = lastEpoch
+            self.maxWaitMilliseconds = maxWaitMilliseconds
+            self.highWatermark = highWatermark
+        }
+    }
+
+    package struct FetchSnapshot: Sendable {
+        package var replica: QuorumReplica?
+        package var epoch: LeaderEpoch
+        package var snapshot: SnapshotID
+        /// The first byte wanted.
+        package var position: Int64
+        package var maxBytes: Int32
+
+        package init(
+            replica: QuorumReplica?, epoch: LeaderEpoch, snapshot: SnapshotID, position: Int64,
+            maxBytes: Int32
+        ) {
+            self.replica = replica
+            self.epoch = epoch
+            self.snapshot = snapshot
+            self.position = position
+            self.maxBytes = maxBytes
+        }
+    }
+
+    package struct AddVoter: Sendable {
+        package var voter: QuorumReplica
+        package var endpoints: [QuorumVoter.Endpoint]
+        /// False: answer as soon as the change is in the leader's log.
+        package var waitsForCommit: Bool
+
+        package init(
+            voter: QuorumReplica, endpoints: [QuorumVoter.Endpoint], waitsForCommit: Bool = true
+        ) {
+            self.voter = voter
+            self.endpoints = endpoints
+            self.waitsForCommit = waitsForCommit
+        }
+    }
+
+    /// A voter's addresses or versions are not what the log says.
+    package struct UpdateVoter: Sendable {
+        package var voter: QuorumVoter
+        package var epoch: LeaderEpoch
+
+        package init(voter: QuorumVoter, epoch: LeaderEpoch) {
+            self.voter = voter
+            self.epoch = epoch
+        }
+    }
+}
+
+/// The answer to a `QuorumRequest`. All carry what the sender knows of the leader, refusals too.
+package struct QuorumAnswer: Sendable {
+    package var error: ErrorCode
+    package var epoch: LeaderEpoch
+    /// The leader of `epoch`, where it is known.
+    package var leader: QuorumPeer?
+    package var result: Result
+
+    package init(
+        error: ErrorCode = .noError, epoch: LeaderEpoch, leader: QuorumPeer?, result: Result = .done
+    ) {
+        self.error = error
+        self.epoch = epoch
+        self.leader = leader
+        self.result = result
+    }
+
+    package enum Result: Sendable {
+        /// There is nothing more to say, or the request was refused.
+        case done
+        case vote(isGranted: Bool)
+        case records(LogPiece, highWatermark: Offset?)
+        /// The replica must cut its log.
+        case diverges(QuorumEpochEnd, highWatermark: Offset?)
+        /// The replica must fetch this snapshot first.
+        case needsSnapshot(SnapshotID, highWatermark: Offset?)
+        case snapshot(SnapshotPiece)
+        case kraftVersions(ClosedRange<Int16>)
+    }
+}
+
+/// Records in the answer to a Fetch. The machine reads no file, so it gives their place.
+package enum LogPiece: Sendable {
+    /// Given by a machine: the driver puts whole batches from this offset on into the answer, one
+    /// at least where there is one.
+    case stored(from: Offset)
+    /// Given to a machine.
+    case received(ReceivedBatches)
+}
+
+/// A piece of a snapshot's file, as `LogPiece`.
+package struct SnapshotPiece: Sendable {
+    package var id: SnapshotID
+    /// Of the whole snapshot, in bytes.
+    package var size: Int64
+    package var position: Int64
+    package var content: Content
+
+    package init(id: SnapshotID, size: Int64, position: Int64, content: Content) {
+        self.id = id
+        self.size = size
+        self.position = position
+        self.content = content
+    }
+
+    package enum Content: Sendable {
+        /// Given by a machine: the driver reads so many bytes at most.
+        case stored(maxBytes: Int32)
+        /// Given to a machine.
+        case received(Bytes)
+    }
+}
+
+/// Batches as the leader stores them, and what the machine must know of each.
+package struct ReceivedBatches: Sendable {
+    package struct Outline: Sendable {
+        package var baseOffset: Offset
+        /// The offset after the last record.
+        package var end: Offset
+        package var epoch: LeaderEpoch
+        /// The records, where it is a control batch.
+        package var controls: [ControlRecord]
+
+        package init(
+            baseOffset: Offset, end: Offset, epoch: LeaderEpoch, controls: [ControlRecord]
+        ) {
+            self.baseOffset = baseOffset
+            self.end = end
+            self.epoch = epoch
+            self.controls = controls
+        }
+    }
+
+    package var outlines: [Outline]
+    /// All batches, one after another, their checksums checked.
+    package var bytes: Bytes
+
+    package init(outlines: [Outline], bytes: Bytes) {
+        self.outlines = outlines
+        self.bytes = bytes
+    }
+}

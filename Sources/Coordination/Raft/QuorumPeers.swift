@@ -1,0 +1,268 @@
+package import ApusMetadata
+package import ApusNetworking
+package import ApusPeers
+package import ApusPrimitives
+package import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// Carries the quorum's requests to other controllers, as Kafka's messages.
+///
+/// `@unchecked Sendable`: what changes is touched on the network's one loop only.
+package final class QuorumPeers: @unchecked Sendable {
+    package typealias Outcome = Result<QuorumAnswer, QuorumEvent.NoAnswer>
+
+    /// Nodes that are connected to at once. Only who is asked again and again stays.
+    private static let linkLimit = 64
+
+    package let network: PeerNetwork
+    private let clusterID: String
+    /// The listener of other controllers that this node connects to.
+    private let listener: String
+    /// Other controllers, for who does not know the leader.
+    private let bootstrap: [Endpoint]
+    private var addresses: VoterAddresses
+    private let world: World
+    private let peerLog: RateLimitedLog
+    private var links: [Place: PeerLink] = [:]
+    /// Which of the controllers is asked next for the leader. Each node begins with another one.
+    private var turn: Int
+
+    /// A controller may have two connections, since answers come in the order of the requests. The active
+    /// controller answers a broker when records are committed. That takes a follower's next Fetch, whose
+    /// answer must therefore never wait for the broker's.
+    private struct Place: Hashable {
+        enum Use { case quorum, controller }
+
+        let endpoint: Endpoint
+        let use: Use
+    }
+
+    package init(
+        network: PeerNetwork, clusterID: String, listener: String, bootstrap: [Endpoint],
+        addresses: VoterAddresses, world: World
+    ) {
+        self.addresses = addresses
+        self.network = network
+        self.clusterID = clusterID
+        self.listener = listener
+        self.bootstrap = bootstrap
+        self.world = world
+        peerLog = RateLimitedLog(world.log)
+        turn = Int(world.random.next() % 1000)
+    }
+
+    /// The connection to a controller for requests that are not the quorum's.
+    package func link(to peer: QuorumPeer) -> PeerLink? { link(to: peer, for: .controller) }
+
+    private func link(to peer: QuorumPeer, for use: Place.Use) -> PeerLink? {
+        recordedAddress(of: peer).map {
+            link(to: Place(endpoint: addresses.address(of: peer.id, recorded: $0), use: use))
+        }
+    }
+
+    private func recordedAddress(of peer: QuorumPeer) -> Endpoint? {
+        let known = peer.endpoints.first { $0.name == listener } ?? peer.endpoints.first
+        return known.map { Endpoint(host: $0.host, port: $0.port) }
+    }
+
+    private func endpoints(of voter: QuorumVoter) -> [Endpoint] {
+        voter.endpoints.map {
+            addresses.address(of: voter.id, recorded: Endpoint(host: $0.host, port: $0.port))
+        }
+    }
+
+    /// Nobody listened at the controller's address when it was last tried.
+    func isGone(_ peer: QuorumVoter) -> Bool {
+        endpoints(of: peer).contains { endpoint in
+            links[Place(endpoint: endpoint, use: .quorum)]?.isRefused ?? false
+        }
+    }
+
+    /// Finds out who is gone.
+    package func probe(_ voters: [QuorumVoter]) {
+        for endpoint in voters.flatMap(endpoints(of:)) {
+            link(to: Place(endpoint: endpoint, use: .quorum)).probe()
+        }
+    }
+
+    private func warnOfOtherCluster(_ link: PeerLink) {
+        peerLog.write(
+            .error, at: world.clock.monotonic(),
+            "controller \(link.endpoint) is of another cluster than this node, which is of \(clusterID): "
+                + "was one of them formatted with the wrong id, or is the address wrong?")
+    }
+
+    private func link(to place: Place) -> PeerLink {
+        if let link = links[place] { return link }
+        if links.count >= Self.linkLimit {
+            for (place, link) in links where link.isIdle {
+                link.close()
+                links[place] = nil
+            }
+        }
+        let client = place.use == .quorum ? "apus-quorum" : "apus-broker"
+        let link = PeerLink(to: place.endpoint, network: network, clientID: client)
+        links[place] = link
+        return link
+    }
+
+    /// One of the controllers that the settings name, or of the voters that the log does.
+    private func anyController(_ voters: [QuorumVoter]) -> PeerLink? {
+        var known = bootstrap
+        for endpoint in voters.compactMap({ endpoints(of: $0).first }) {
+            if !known.contains(endpoint) { known.append(endpoint) }
+        }
+        if known.isEmpty { return nil }
+        // In turn: by chance a dead one could be asked again and again.
+        turn = (turn + 1) % known.count
+        return link(to: Place(endpoint: known[turn], use: .quorum))
+    }
+
+    /// - Parameters:
+    ///   - voters: the others that this node knows.
+    ///   - answer: called once, on the loop, maybe before this returns.
+    package func send(
+        _ request: QuorumRequest, to destination: QuorumEffect.Destination,
+        among voters: [QuorumVoter], within milliseconds: Int64,
+        _ answer: @escaping (Outcome) -> Void
+    ) {
+        guard case .peer(let peer) = destination else {
+            guard let link = anyController(voters) else { return answer(.failure(.disconnected)) }
+            return send(request, over: link, within: milliseconds, answer)
+        }
+        guard let recorded = recordedAddress(of: peer), let link = link(to: peer, for: .quorum)
+        else { return answer(.failure(.disconnected)) }
+        send(request, over: link, isGuess: link.endpoint != recorded, within: milliseconds) {
+            [self] outcome in
+            if outcome.missedVoter {
+                addresses.noteFailure(of: peer.id, at: link.endpoint)
+                if request.namesVoter {
+                    search(
+                        for: peer.id, recorded: recorded, notAt: link.endpoint, with: request,
+                        within: milliseconds)
+                }
+            }
+            answer(outcome)
+        }
+    }
+
+    /// Repeats a request at the configured addresses, only to learn where the voter is. The machine
+    /// asks again by itself.
+    private func search(
+        for voter: BrokerID, recorded: Endpoint, notAt failed: Endpoint,
+        with request: QuorumRequest, within milliseconds: Int64
+    ) {
+        for endpoint in addresses.beginSearch(for: voter, notAt: failed) {
+            let link = link(to: Place(endpoint: endpoint, use: .quorum))
+            send(request, over: link, isGuess: true, within: milliseconds) { [self] outcome in
+                let isFound = (try? outcome.get())?.error == .noError
+                if isFound, addresses.address(of: voter, recorded: recorded) != endpoint {
+                    world.log(
+                        .info,
+                        "controller \(voter) is at \(endpoint); the metadata log has \(recorded)")
+                }
+                addresses.endSearch(for: voter, recorded: recorded, at: endpoint, isFound: isFound)
+            }
+        }
+    }
+
+    /// - Parameter isGuess: another node may be at this address, so only versions that name the voter
+    ///   are used.
+    private func send(
+        _ request: QuorumRequest, over link: PeerLink, isGuess: Bool = false,
+        within milliseconds: Int64, _ answer: @escaping (Outcome) -> Void
+    ) {
+        let listener = listener
+        func ask<Request: RequestMessage>(
+            _ request: Request, in versions: ClosedRange<Int16>? = nil,
+            _ translate: @escaping (Request.Response) throws -> QuorumAnswer
+        ) {
+            link.call(request, within: milliseconds, in: versions) { [self] result in
+                switch result {
+                case .success(let response):
+                    do {
+                        let translated = try translate(response)
+                        if translated.error == .inconsistentClusterId { warnOfOtherCluster(link) }
+                        answer(.success(translated))
+                    } catch {
+                        world.log(.warn, "invalid response from \(link.endpoint): \(error)")
+                        answer(.failure(.disconnected))
+                    }
+                case .failure(.refused): answer(.failure(.refused))
+                case .failure(.disconnected): answer(.failure(.disconnected))
+                case .failure(.unsupported): answer(.failure(.unsupported))
+                }
+            }
+        }
+        switch request {
+        case .vote(let request):
+            ask(
+                VoteRequest(request, clusterID: clusterID),
+                in: request.isPreVote
+                    ? VoteRequest.versionsWithPreVote
+                    : isGuess ? VoteRequest.versionsWithVoter : nil
+            ) { try $0.voteAnswer(listener: listener) }
+        case .beginEpoch(let request):
+            ask(
+                BeginQuorumEpochRequest(request, clusterID: clusterID),
+                in: isGuess ? BeginQuorumEpochRequest.versionsWithVoter : nil
+            ) { try $0.quorumAnswer(listener: listener) }
+        case .endEpoch(let request):
+            ask(EndQuorumEpochRequest(request, clusterID: clusterID)) {
+                try $0.quorumAnswer(listener: listener)
+            }
+        case .fetch(let request):
+            ask(FetchRequest(request, clusterID: clusterID)) {
+                try $0.quorumAnswer(listener: listener)
+            }
+        case .fetchSnapshot(let request):
+            ask(FetchSnapshotRequest(request, clusterID: clusterID)) {
+                try $0.quorumAnswer(listener: listener)
+            }
+        case .updateVoter(let request):
+            ask(UpdateRaftVoterRequest(request, clusterID: clusterID)) {
+                $0.quorumAnswer(listener: listener)
+            }
+        case .kraftVersions: ask(ApiVersionsRequest.ofThisNode) { $0.kraftVersions }
+        case .addVoter(let request):
+            ask(
+                AddRaftVoterRequest(
+                    request, within: Int32(clamping: milliseconds), clusterID: clusterID)
+            ) { $0.quorumAnswer }
+        case .removeVoter(let voter):
+            ask(RemoveRaftVoterRequest(voter, clusterID: clusterID)) { $0.quorumAnswer }
+        }
+    }
+}
+
+extension VoteRequest {
+    /// Those that can ask without changing a vote (KIP-996).
+    fileprivate static let versionsWithPreVote: ClosedRange<Int16> = 2...versions.upperBound
+    fileprivate static let versionsWithVoter: ClosedRange<Int16> = 1...versions.upperBound
+}
+
+extension BeginQuorumEpochRequest {
+    fileprivate static let versionsWithVoter: ClosedRange<Int16> = 1...versions.upperBound
+}
+
+extension QuorumRequest {
+    /// Whether it names a voter with its directory id, so that only that voter responds without an error.
+    fileprivate var namesVoter: Bool {
+        switch self {
+        case .vote(let request): request.voter?.directoryID ?? .zero != .zero
+        case .beginEpoch(let request): request.voter?.directoryID ?? .zero != .zero
+        default: false
+        }
+    }
+}
+
+extension QuorumPeers.Outcome {
+    /// Nobody responded at the address, or another node did.
+    fileprivate var missedVoter: Bool {
+        switch self {
+        case .failure(let reason): reason != .unsupported
+        case .success(let answer):
+            [.invalidVoterKey, .inconsistentClusterId].contains(answer.error)
+        }
+    }
+}

@@ -1,0 +1,123 @@
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+/// A group, by the protocol that its members speak.
+package enum CoordinatedGroup: Sendable {
+    case classic(ClassicGroup)
+    case consumer(ConsumerGroup)
+
+    /// Works on a classic group in place; nil for another kind.
+    ///
+    /// Its place is left vacant meanwhile: with a second holder every change inside would copy the
+    /// group's tables.
+    @discardableResult mutating func withClassic<Result, Failure: Error>(
+        _ work: (inout ClassicGroup) throws(Failure) -> Result
+    ) throws(Failure) -> Result? {
+        guard case .classic(var group) = self else { return nil }
+        self = Self.vacant
+        defer { self = .classic(group) }
+        return try work(&group)
+    }
+
+    /// Works on a group of the new protocol in place, as above; nil for another kind.
+    @discardableResult mutating func withConsumer<Result, Failure: Error>(
+        _ work: (inout ConsumerGroup) throws(Failure) -> Result
+    ) throws(Failure) -> Result? {
+        guard case .consumer(var group) = self else { return nil }
+        self = Self.vacant
+        defer { self = .consumer(group) }
+        return try work(&group)
+    }
+
+    private static let vacant = CoordinatedGroup.classic(ClassicGroup(id: ""))
+}
+
+// MARK: What holds for every kind
+
+extension CoordinatedGroup {
+    var isClassic: Bool {
+        if case .classic = self { true } else { false }
+    }
+
+    /// Kafka's name of the kind.
+    var typeName: String {
+        switch self {
+        case .classic: "classic"
+        case .consumer: "consumer"
+        }
+    }
+
+    var stateName: String {
+        switch self {
+        case .classic(let group): group.stateName
+        case .consumer(let group): group.image.stateName
+        }
+    }
+
+    var protocolType: String {
+        switch self {
+        case .classic(let group): group.protocolType ?? ""
+        case .consumer: ClassicGroup.consumerType
+        }
+    }
+
+    /// Whether it has no members.
+    package var isEmpty: Bool {
+        switch self {
+        case .classic(let group): group.isEmpty
+        case .consumer(let group): group.isEmpty
+        }
+    }
+
+    /// Whether nothing would be lost if it were forgotten, offsets apart.
+    var isVoid: Bool {
+        switch self {
+        case .classic(let group): group.isVoid
+        case .consumer(let group): group.image.isVoid
+        }
+    }
+
+    /// The records that the log has of it.
+    package var records: [GroupRecord] {
+        switch self {
+        case .classic(let group): group.logged.map { [.metadata(of: group.id, $0)] } ?? []
+        case .consumer(let group): group.image.records
+        }
+    }
+
+    /// The records that take it out of the log.
+    func tombstones(id: String) -> [GroupRecord] {
+        switch self {
+        case .classic: [.metadata(of: id, nil)]
+        case .consumer(let group): group.image.tombstones
+        }
+    }
+
+    package mutating func activate(_ step: inout GroupStep) {
+        withClassic { $0.activate(&step) }
+        withConsumer { $0.activate(&step) }
+    }
+
+    /// From when on the retention of the group's offsets in a topic counts.
+    func retentionStart(topic: String) -> RetentionStart {
+        switch self {
+        case .classic(let group): group.retentionStart(topic: topic)
+        case .consumer(let group): group.isSubscribed(to: topic) ? .never : .commit
+        }
+    }
+
+    /// Throws while the group's offsets must not be touched at all.
+    func checkOffsetDeletion() throws(Refusal) {
+        switch self {
+        case .classic(let group): try group.checkOffsetDeletion()
+        case .consumer: break
+        }
+    }
+
+    func isSubscribed(to topic: String) -> Bool {
+        switch self {
+        case .classic(let group): group.isSubscribed(to: topic)
+        case .consumer(let group): group.isSubscribed(to: topic)
+        }
+    }
+}

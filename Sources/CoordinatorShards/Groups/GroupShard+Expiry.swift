@@ -1,0 +1,125 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// From when on the retention of a group's offsets in a topic counts.
+enum RetentionStart {
+    /// The group holds on to them.
+    case never
+    /// Each from its commit.
+    case commit
+    case time(Timestamp)
+}
+
+/// How far a round of expiry has come. It goes through all groups in the order of their ids, and
+/// through the topics of each.
+struct OffsetExpiry: Sendable {
+    /// The group that is looked at, or was looked at last; nil before the first.
+    var group: String?
+    /// Its topics that are still to be looked at, the next one last.
+    var topics: [String] = []
+    /// How many of its offsets stay, as far as it was looked at.
+    var kept = 0
+    /// Records that the round has taken out of the log.
+    var removed = 0
+
+    mutating func begin(_ group: String, topics: [String]) {
+        self.group = group
+        self.topics = topics.reversed()
+        kept = 0
+    }
+}
+
+/// How offsets and groups end by themselves: an offset when its retention is over (KIP-211) or its
+/// topic is deleted, a group without members when it has no offsets left.
+extension GroupShard {
+    /// How many offsets or groups a step looks at, give or take one topic's. The rest of a round
+    /// follows at once, in steps of their own.
+    private static let expiryLimit = 1_000
+
+    func scheduleExpiry(_ step: inout GroupStep) {
+        step.setTimer(
+            .offsetExpiry,
+            at: step.now.monotonic.adding(milliseconds: settings.offsetExpiryInterval))
+    }
+
+    mutating func expireOffsets(_ step: inout GroupStep) {
+        var tombstones = UpkeepRecords()
+        var looked = 0
+        var ids = groups.keys.from(expiry.group?.exact ?? "").makeIterator()
+        while looked < Self.expiryLimit {
+            looked += 1
+            if let topic = expiry.topics.popLast() {
+                looked += expireOffsets(in: topic, at: step.now.wall, &tombstones)
+                continue
+            }
+            if let group = expiry.group { endIfOver(group, &tombstones) }
+            var next = ids.next()
+            if next == expiry.group?.exact { next = ids.next() }
+            guard let next else { return endExpiry(tombstones, &step) }
+            expiry.begin(next.text, topics: offsets[next]?.topicNames ?? [])
+        }
+        expiry.removed += tombstones.count
+        for batch in tombstones.batches { step.append(batch, .upkeep) }
+        step.setTimer(.offsetExpiry, at: step.now.monotonic)
+    }
+
+    /// The round is over, with these last records.
+    private mutating func endExpiry(_ tombstones: UpkeepRecords, _ step: inout GroupStep) {
+        let removed = expiry.removed + tombstones.count
+        if removed > 0 { step.note(.info, "\(removed) offsets and groups have expired") }
+        for batch in tombstones.batches { step.append(batch, .upkeep) }
+        expiry = OffsetExpiry()
+        scheduleExpiry(&step)
+    }
+
+    /// Looks at what the round's group has committed in one topic.
+    ///
+    /// - Returns: how many offsets that are.
+    private mutating func expireOffsets(
+        in topic: String, at now: Timestamp, _ tombstones: inout UpkeepRecords
+    ) -> Int {
+        guard let id = expiry.group, let group = groups[id], let known = offsets[id] else {
+            return 0
+        }
+        let start = group.retentionStart(topic: topic)
+        let committed = known.committed(in: topic)
+        for (index, offset) in committed {
+            let partition = TopicPartition(topic: topic, partition: index)
+            let isOver = topics.isDeleted(offset, of: topic) || hasExpired(offset, start, at: now)
+            if isOver && !known.isUnstable(partition) {
+                tombstones.add(.offset(of: id, partition, nil), of: id)
+            } else {
+                expiry.kept += 1
+            }
+        }
+        return committed.count
+    }
+
+    private func hasExpired(
+        _ offset: CommittedOffset, _ start: RetentionStart, at now: Timestamp
+    ) -> Bool {
+        let begin: Timestamp
+        switch start {
+        case .never: return false
+        case .commit: begin = offset.committed
+        case .time(let time): begin = time
+        }
+        let end =
+            offset.expires == .none
+            ? begin.rawValue.saturating(plus: settings.offsetRetention) : offset.expires.rawValue
+        return now.rawValue >= end
+    }
+
+    /// Ends a group that has been looked at, if it has neither members nor offsets any more.
+    private mutating func endIfOver(_ id: String, _ tombstones: inout UpkeepRecords) {
+        guard expiry.kept == 0, let group = groups[id], group.isEmpty else { return }
+        let own = offsets[id]
+        if own == nil && group.isVoid {
+            // The log says nothing of it.
+            groups[id] = nil
+        } else if own?.hasPending != true {
+            for record in group.tombstones(id: id) { tombstones.add(record, of: id) }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusSettings
+package import ApusWireProtocol
+internal import Synchronization
+
+/// What this broker knows at one moment: the cluster's metadata, the settings that follow from it, and
+/// the partitions of which it has replicas.
+///
+/// Immutable: a request takes one view and reads it from start to end. Views that follow one another
+/// share what did not change.
+package final class ClusterView: Sendable {
+    package let image: MetadataImage
+    /// This broker's settings, with those that were changed while it runs.
+    package let settings: BrokerConfiguration
+    package let replicas: LocalReplicas
+
+    package init(image: MetadataImage, settings: BrokerConfiguration, replicas: LocalReplicas) {
+        self.image = image
+        self.settings = settings
+        self.replicas = replicas
+    }
+
+    /// Partitions of a topic that this broker holds, in order of their index; nil where it has no
+    /// replica, or none that it can serve.
+    package func partitions(of topic: String) -> [Partition?] { replicas.partitions[topic] ?? [] }
+
+    /// As `partitions(of:)`, those that this broker leads.
+    package func ledPartitions(of topic: String) -> [Partition?] {
+        partitions(of: topic).map { $0?.isLeading == true ? $0 : nil }
+    }
+
+    /// The partition that this broker leads, or Kafka's reason why there is none to talk to here. One fetch may name
+    /// thousands that do not exist, so no text is made for these.
+    package func partition(_ topic: String, _ index: Int32) throws(Refusal) -> Partition {
+        let partition = try replica(topic, index)
+        if partition.isLeading { return partition }
+        throw Refusal(.notLeaderOrFollower, "this broker is not the partition's leader")
+    }
+
+    /// As `partition`, whoever leads it.
+    package func replica(_ topic: String, _ index: Int32) throws(Refusal) -> Partition {
+        guard let all = replicas.partitions[topic], index >= 0, index < all.count else {
+            throw Refusal(.unknownTopicOrPartition, "there is no such partition")
+        }
+        if let partition = all[Int(index)] { return partition }
+        let id = TopicPartition(topic: topic, partition: PartitionIndex(index))
+        if let problem = replicas.problems[id] {
+            throw Refusal(.kafkaStorageError, "partition \(id) is offline: \(problem)")
+        }
+        throw Refusal(.notLeaderOrFollower, "no replica of \(id) on this broker")
+    }
+
+    /// A topic's name by its id, as requests from Fetch 13 and Produce 13 on give it (KIP-516).
+    package func topicName(_ id: TopicID) throws(Refusal) -> String {
+        guard let topic = image.topic(id) else {
+            throw Refusal(.unknownTopicId, "no topic has this id")
+        }
+        return topic.name
+    }
+}
+
+/// The replicas of this broker, by topic.
+package struct LocalReplicas: Sendable {
+    /// By the partition's index; nil where this broker has no replica, or none that it can serve.
+    package var partitions = SharedMap<ExactString, [Partition?]>()
+    /// Why replicas of this broker cannot be served.
+    package var problems: [TopicPartition: ReplicaProblem] = [:]
+}
+
+/// The place where the newest view stands. Reading is one short lock; only the metadata's driver
+/// writes.
+package final class CurrentView: Sendable {
+    private let view: Mutex<ClusterView>
+
+    init(_ view: ClusterView) { self.view = Mutex(view) }
+
+    package var now: ClusterView { view.withLock { $0 } }
+    package func publish(_ next: ClusterView) { view.withLock { $0 = next } }
+}

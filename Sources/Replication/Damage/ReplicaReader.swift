@@ -1,0 +1,73 @@
+internal import ApusNetworking
+internal import ApusPeers
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Reads records of a partition as another broker has them: as consumers do, so up to what that one
+/// knows to be committed. Used on `loop` only.
+struct ReplicaReader {
+    /// Bytes asked for: more than any damage that can be mended.
+    private static let byteCount: Int32 = 4 << 20
+    private static let milliseconds: Int64 = 30_000
+
+    let own: BrokerID
+    /// By whose name brokers know each other's addresses.
+    let listener: String
+    let view: CurrentView
+    let network: PeerNetwork
+    let loop: any EventLoop
+
+    /// Calls `answer` once, on the loop, with whole batches from the one that holds `offset` on, and maybe a
+    /// part of another; or with the reason why there are none.
+    func read(
+        _ partition: Partition, from offset: Offset, at broker: BrokerID,
+        _ answer: @escaping (Result<Bytes, ReplicaReadError>) -> Void
+    ) {
+        guard let address = view.now.image.address(of: broker, on: listener) else {
+            return answer(.failure(ReplicaReadError(reason: "it has no address")))
+        }
+        let link = PeerLink(
+            to: address, network: network, loop: loop, clientID: "apus-repair-\(own)")
+        // Before version 11 only leaders answer.
+        let versions = 11...FetchRequest.versions.upperBound
+        link.call(request(partition, offset), within: Self.milliseconds, in: versions) { result in
+            link.close()
+            answer(
+                result.mapError { ReplicaReadError(reason: "\($0)") }.flatMap(Self.records))
+        }
+    }
+
+    private func request(_ partition: Partition, _ offset: Offset) -> FetchRequest {
+        var part = FetchRequest.FetchPartition()
+        part.partition = partition.id.partition.rawValue
+        part.currentLeaderEpoch = partition.leaderEpoch.rawValue
+        part.fetchOffset = offset.rawValue
+        part.partitionMaxBytes = Self.byteCount
+        var topic = FetchRequest.FetchTopic()
+        (topic.topic, topic.topicId) = (partition.id.topic, partition.topicID)
+        topic.partitions = [part]
+        var request = FetchRequest()
+        request.maxBytes = Self.byteCount
+        request.topics = [topic]
+        return request
+    }
+
+    private static func records(_ response: FetchResponse) -> Result<Bytes, ReplicaReadError> {
+        let part = response.responses.first?.partitions.first
+        let code = response.errorCode != 0 ? response.errorCode : part?.errorCode ?? 0
+        if code != 0 {
+            let name = ErrorCode(rawValue: code)?.name ?? "error \(code)"
+            return .failure(ReplicaReadError(reason: "it returned \(name)"))
+        }
+        guard case .bytes(let records)? = part?.records, !records.isEmpty else {
+            return .failure(ReplicaReadError(reason: "it has no records there"))
+        }
+        return .success(records)
+    }
+}
+
+/// Why another broker gave no records.
+struct ReplicaReadError: Error, Sendable, CustomStringConvertible {
+    let reason: String
+    var description: String { reason }
+}

@@ -1,0 +1,318 @@
+package import ApusMetadata
+internal import ApusNetworking
+package import ApusPeers
+package import ApusPrimitives
+package import ApusSettings
+internal import LogCore
+internal import Synchronization
+
+/// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
+/// Works on what changed and on nothing else.
+///
+/// `apply` and `retry` are called by one thread at a time; they do file work and may take a while.
+/// Requests meanwhile go on with the view before.
+package final class PartitionSet: Sendable {
+    private let node: BrokerID
+    private let storage: Storage
+    /// As the broker was started.
+    private let configuration: BrokerConfiguration
+    private let world: World
+    private let traffic: TrafficTotals?
+    private let context: PartitionContext
+    private let fetchers: FetcherSet
+    package let view: CurrentView
+
+    /// Starts without partitions.
+    ///
+    /// - Parameter traffic: nil where nobody asks what goes through.
+    package init(
+        node: BrokerID, storage: Storage, configuration: BrokerConfiguration, world: World,
+        network: PeerNetwork, clusterID: String, context: PartitionContext,
+        traffic: TrafficTotals? = nil
+    ) {
+        self.context = context
+        self.node = node
+        self.storage = storage
+        self.configuration = configuration
+        self.world = world
+        self.traffic = traffic
+        view = CurrentView(
+            ClusterView(
+                image: MetadataImage(clusterID: clusterID), settings: configuration,
+                replicas: LocalReplicas()))
+        fetchers = FetcherSet(
+            own: node, epoch: context.epoch, listener: configuration.interBrokerListenerName,
+            view: view,
+            network: network,
+            world: world)
+    }
+
+    /// Publishes a view of `image`. When it returns, requests see it.
+    ///
+    /// - Parameter changes: how `image` differs from the one before.
+    package func apply(_ image: MetadataImage, _ changes: MetadataChanges) {
+        let before = view.now
+        var replicas = before.replicas
+        let isStart = before.image.provenance == .none
+        // First, so that a new topic finds its name free.
+        if isStart { storage.deleteLogs(ofTopics: changes.unseenTopics) }
+        let removed = changes.topics(.removed).compactMap { before.image.topic($0) }
+        let deleted = removed.flatMap { remove($0, from: &replicas) }
+        let settings =
+            changes.hasBrokerSettings ? image.settings(of: configuration) : before.settings
+        if isStart || changes.hasBrokerSettings {
+            context.sending.use(bytesPerSecond: settings.replicas.leaderBytesPerSecond)
+            context.receiving.use(bytesPerSecond: settings.replicas.followerBytesPerSecond)
+        }
+        // The broker's settings are the defaults of every topic.
+        let ids = changes.topics(.made) + changes.topics(.changed)
+        let topics =
+            changes.hasBrokerSettings
+            ? Array(image.topicsByName) : ids.compactMap { image.topic($0) }
+        let moved = topics.flatMap { giveUp($0, from: &replicas) }
+        reconcile(topics, image, settings, &replicas)
+        // Before anybody can delete one of them.
+        if isStart { storage.noteAdoptions(image) }
+        view.publish(ClusterView(image: image, settings: settings, replicas: replicas))
+        for partition in deleted { partition.end() }
+        follow(topics, without: deleted + moved)
+        // Last, as nobody reads or fills them any more.
+        storage.deleteMoved(
+            isStart ? storage.movedLogs(image, node: node) : moved.map { ($0.id, $0.topicID) })
+        // At the start all topics are new.
+        if isStart { return }
+        for topic in removed { world.log(.info, "topic \(topic.name) deleted") }
+        for topic in changes.topics(.made).compactMap({ image.topic($0) }) {
+            let count = topic.partitions.count
+            world.log(
+                .info, "topic \(topic.name) created, \(count) partition\(count == 1 ? "" : "s")")
+        }
+    }
+
+    /// Follows the leaders of the topics' partitions as they are now.
+    private func follow(_ topics: [TopicImage], without removed: [Partition] = []) {
+        let partitions = topics.flatMap { view.now.partitions(of: $0.name).compactMap { $0 } }
+        fetchers.update(partitions, removed: removed.map(\.id))
+    }
+
+    /// Proposes that replicas leave the in-sync sets of this broker's partitions that lag for too long.
+    func checkLag() {
+        let now = view.now
+        var lagging: [TopicPartition] = []
+        // Also with one in sync: the high watermark may wait for another that was about to join.
+        for topic in now.image.topics.values
+        where topic.partitions.contains(where: { $0.replicas.count > 1 }) {
+            for case let partition? in now.ledPartitions(of: topic.name) {
+                if partition.checkLag() { lagging.append(partition.id) }
+            }
+        }
+        if lagging.isEmpty { return }
+        world.log(
+            .warn,
+            "followers have lagged for longer than replica.lag.time.max.ms, and are to leave the in-sync "
+                + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
+    }
+
+    /// As `FetcherSet.pause`.
+    func pauseFetching(_ ids: Set<TopicPartition>) { fetchers.pause(ids) }
+
+    /// Copies nothing more from other brokers.
+    package func stop() { fetchers.stop() }
+
+    /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
+    /// anew that are damaged, where others have the records. Returns whether there were any.
+    package func retry() -> Bool {
+        let isRenewed = renewDamaged()
+        return reopen() || isRenewed
+    }
+
+    private func renewDamaged() -> Bool {
+        let now = view.now
+        var isRenewed = false
+        for topic in now.image.topicsByName {
+            for partition in now.partitions(of: topic.name) {
+                guard let partition,
+                    partition.log.isDamaged || storage.directoryID(of: partition.log) == nil,
+                    let image = now.image.partition(partition.id), canBeFilled(image)
+                else { continue }
+                replaceLog(of: partition) {
+                    storage.renew(partition.log, now.settings) ?? partition.log
+                }
+                isRenewed = true
+            }
+        }
+        return isRenewed
+    }
+
+    /// Another broker leads the partition, and this one's replica is neither in sync nor eligible to lead:
+    /// whatever it had, it can be made anew and filled from there.
+    private func canBeFilled(_ partition: PartitionImage) -> Bool {
+        ![node, .none].contains(partition.leader) && !partition.isr.contains(node)
+            && !partition.eligibleLeaderReplicas.contains(node)
+    }
+
+    private func reopen() -> Bool {
+        let before = view.now
+        let failed = before.replicas.problems.filter { _, problem in
+            if case .log = problem { true } else { false }
+        }
+        if failed.isEmpty { return false }
+        var replicas = before.replicas
+        let topics = Set(failed.keys.map(\.topic)).sorted().compactMap {
+            before.image.topic(named: $0)
+        }
+        reconcile(topics, before.image, before.settings, &replicas)
+        view.publish(
+            ClusterView(image: before.image, settings: before.settings, replicas: replicas))
+        follow(topics)
+        return true
+    }
+
+    /// Has a partition go on with another log of the same records. It takes no requests meanwhile. Nothing
+    /// happens where it is not served any more, or its log is being cut.
+    ///
+    /// - Parameter next: gives the log, or the present one.
+    func replaceLog(of partition: Partition, by next: () -> Log) {
+        let before = view.now
+        let held = before.partitions(of: partition.id.topic)
+        guard let index = held.firstIndex(where: { $0 === partition }),
+            let legacy = partition.retire()
+        else { return }
+        let new = Partition(
+            id: partition.id, topicID: partition.topicID, log: next(),
+            leadership: legacy.leadership, role: legacy.role, verifications: legacy.verifications,
+            configuration: partition.configuration, context: context, meter: partition.meter)
+        var replicas = before.replicas
+        replicas.partitions.update(partition.id.topic) { $0[index] = new }
+        view.publish(
+            ClusterView(image: before.image, settings: before.settings, replicas: replicas))
+        new.proposeAgain()
+        fetchers.update([new], removed: [partition.id])
+        if let place = storage.directoryID(of: new.log) {
+            context.place([place: [(partition.topicID, partition.id.partition)]])
+        }
+    }
+
+    /// Deletes a topic's logs. Returns the partitions that were served.
+    private func remove(_ topic: TopicImage, from replicas: inout LocalReplicas) -> [Partition] {
+        let served = replicas.partitions[topic.name] ?? []
+        replicas.partitions[topic.name] = nil
+        for partition in topic.partitions {
+            let id = TopicPartition(topic: topic.name, partition: partition.index)
+            replicas.problems[id] = nil
+            storage.deleteLog(id, of: topic.id)
+        }
+        return served.compactMap { $0 }
+    }
+
+    /// Takes the topic's replicas out of use that other brokers have now. Returns their partitions.
+    private func giveUp(_ topic: TopicImage, from replicas: inout LocalReplicas) -> [Partition] {
+        let served = replicas.partitions[topic.name] ?? []
+        if served.isEmpty, replicas.problems.isEmpty { return [] }
+        var moved: [Partition] = []
+        for (position, partition) in topic.partitions.enumerated()
+        where partition.directory(on: node) == nil {
+            let id = TopicPartition(topic: topic.name, partition: partition.index)
+            if replicas.problems[id] != nil { replicas.problems[id] = nil }
+            guard position < served.count, let old = served[position] else { continue }
+            // Who waits here hears that others lead.
+            old.use(Partition.Leadership(partition))
+            replicas.partitions.update(topic.name) { $0[position] = nil }
+            moved.append(old)
+        }
+        return moved
+    }
+
+    /// A replica of this broker that has no partition yet.
+    private struct Missing {
+        let replica: Replica
+        let image: PartitionImage
+        let position: Int
+        let configuration: TopicConfiguration
+    }
+
+    /// Gives the partitions of topics their present settings and leader epochs, and opens or makes the
+    /// logs of those that are new here, all together.
+    private func reconcile(
+        _ topics: [TopicImage], _ image: MetadataImage, _ settings: BrokerConfiguration,
+        _ replicas: inout LocalReplicas
+    ) {
+        var missing: [Missing] = []
+        for topic in topics {
+            var served = replicas.partitions[topic.name] ?? []
+            served += Array(repeating: nil, count: max(topic.partitions.count - served.count, 0))
+            missing += update(topic, served, image, settings)
+            replicas.partitions[topic.name] = served
+        }
+        let logs = storage.openLogs(
+            of: missing.map(\.replica), settings)
+        var places: ReplicaPlaces = [:]
+        for (new, log) in zip(missing, logs) {
+            let id = new.replica.partition
+            switch log {
+            case .success(let log):
+                replicas.problems[id] = nil
+                if let place = storage.directoryID(of: new.replica), place != new.replica.directory
+                {
+                    places[place, default: []].append((new.replica.topicID, id.partition))
+                }
+                let partition = makePartition(new.image, new.replica, log, new.configuration)
+                replicas.partitions.update(id.topic) { $0[new.position] = partition }
+            case .failure(let problem): note(problem, of: id, in: &replicas)
+            }
+        }
+        if !places.isEmpty { context.place(places) }
+    }
+
+    /// Returns the topic's replicas that have no partition yet.
+    private func update(
+        _ topic: TopicImage, _ served: [Partition?], _ image: MetadataImage,
+        _ settings: BrokerConfiguration
+    ) -> [Missing] {
+        let own = image.configuration(of: ConfigResource(.topic, topic.name)).dictionary
+        let configuration = TopicConfiguration(overrides: own, broker: settings)
+        let logConfiguration = LogConfiguration(configuration, broker: settings)
+        var missing: [Missing] = []
+        for (position, partition) in topic.partitions.enumerated() {
+            if let known = served[position] {
+                // A log that is told something is looked at by the next housekeeping. Before the in-sync set, so that
+                // no smaller one is enough by an earlier min.insync.replicas.
+                if known.configuration != configuration
+                    || known.log.configuration != logConfiguration
+                {
+                    known.use(configuration, broker: settings)
+                }
+                known.use(Partition.Leadership(partition))
+            } else if let directory = partition.directory(on: node) {
+                let replica = Replica(
+                    partition: TopicPartition(topic: topic.name, partition: partition.index),
+                    topicID: topic.id, directory: directory, configuration: logConfiguration,
+                    canBeFilled: canBeFilled(partition), hasPeers: partition.replicas.count > 1)
+                missing.append(
+                    Missing(
+                        replica: replica, image: partition, position: position,
+                        configuration: configuration))
+            }
+        }
+        return missing
+    }
+
+    private func makePartition(
+        _ image: PartitionImage, _ replica: Replica, _ log: Log, _ configuration: TopicConfiguration
+    ) -> Partition {
+        Partition(
+            id: replica.partition, topicID: replica.topicID, log: log,
+            leadership: Partition.Leadership(image),
+            configuration: configuration, context: context, meter: traffic?.makeMeter())
+    }
+
+    private func note(
+        _ problem: ReplicaProblem, of partition: TopicPartition, in replicas: inout LocalReplicas
+    ) {
+        let isNew = replicas.problems.updateValue(problem, forKey: partition) == nil
+        // Which directories are missing was said at the start.
+        if case .log(let error) = problem, isNew {
+            world.log(.error, "partition \(partition) cannot be served: \(error)")
+        }
+    }
+}

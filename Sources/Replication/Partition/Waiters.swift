@@ -1,0 +1,33 @@
+/// Who waits for a partition's high watermark, each once.
+///
+/// To add and to remove one takes the same time, however many there are. The order depends only on
+/// who was added and removed, so that a run can be repeated.
+package struct Waiters: Sendable {
+    package struct Parked: Sendable {
+        let waiter: any PartitionWaiter
+        /// What the waiter calls the partition.
+        let place: Int
+
+        package func wake() { waiter.wake(at: place) }
+    }
+
+    package private(set) var all: [Parked] = []
+    /// Where in `all` each of them is.
+    private var positions: [ObjectIdentifier: Int] = [:]
+
+    package mutating func add(_ waiter: any PartitionWaiter, at place: Int) {
+        let key = ObjectIdentifier(waiter)
+        if positions[key] != nil { return }
+        positions[key] = all.count
+        all.append(Parked(waiter: waiter, place: place))
+    }
+
+    /// The last one takes the place of the one that goes.
+    package mutating func remove(_ waiter: any PartitionWaiter) {
+        guard let position = positions.removeValue(forKey: ObjectIdentifier(waiter)) else { return }
+        let last = all.removeLast()
+        if position == all.count { return }
+        all[position] = last
+        positions[ObjectIdentifier(last.waiter)] = position
+    }
+}

@@ -1,0 +1,299 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusSettings
+package import LogCore
+
+/// A replica that the metadata gives to this broker.
+package struct Replica: Sendable {
+    package let partition: TopicPartition
+    package let topicID: TopicID
+    /// The log directory that it is assigned to (KIP-858), or a reserved id.
+    package let directory: UUID128
+    /// That of its topic, for its log.
+    package let configuration: LogConfiguration
+    /// Another broker leads the partition, and this replica is not in sync: whatever it had, it can be made
+    /// anew and filled from there.
+    let canBeFilled: Bool
+    /// Other brokers have replicas, too: the end of its log may never have been committed.
+    let hasPeers: Bool
+}
+
+/// Why this broker cannot serve a replica of its own.
+package enum ReplicaProblem: Error, Sendable, CustomStringConvertible {
+    /// Its records are, or may be, in a log directory that is not in use: it must not begin anew.
+    case directoryMissing
+    /// Its log could not be opened or made. It is tried again.
+    case log(LogError)
+
+    package var description: String {
+        switch self {
+        case .directoryMissing: "its log directory is missing, or could not be used at the start"
+        case .log(let error): "\(error)"
+        }
+    }
+}
+
+/// Logs and the replicas that they belong to. A log is its topic's by the topic's id, which
+/// `partition.metadata` has; one without an id is the topic's of its name.
+extension Storage {
+    /// The replica's log, in whichever directory.
+    package func log(of replica: Replica) -> Log? { directory(of: replica)?.log(replica.partition) }
+
+    /// The directory that holds the replica's log.
+    private func directory(of replica: Replica) -> LogDirectory? {
+        var withoutID: LogDirectory?
+        for directory in directories {
+            guard let log = directory.log(replica.partition) else { continue }
+            if log.topicID == replica.topicID { return directory }
+            if log.topicID == .zero { withoutID = directory }
+        }
+        return withoutID
+    }
+
+    /// The id of the directory that holds the replica's log.
+    package func directoryID(of replica: Replica) -> UUID128? {
+        guard let directory = directory(of: replica) else { return nil }
+        return directories.firstIndex { $0 === directory }.map { directoryIDs[$0] }
+    }
+
+    package func directoryID(of log: Log) -> UUID128? {
+        directories.firstIndex { $0.log(log.topicPartition) === log }.map { directoryIDs[$0] }
+    }
+
+    /// The indexes of the directories that may hold partitions. One that is the metadata log's alone
+    /// is opened, watched and closed like the others, but is unknown to clients and the controller.
+    package func partitionPlaces(_ settings: BrokerConfiguration) -> [Int] {
+        let paths = settings.partitionDirectories
+        return directories.indices.filter { paths.contains(directories[$0].path) }
+    }
+
+    /// Whether no directory for partitions can be used any more.
+    package func isAllOffline(_ settings: BrokerConfiguration) -> Bool {
+        partitionPlaces(settings).allSatisfy { directories[$0].isOffline }
+    }
+
+    /// Where new logs may go.
+    private struct Choice {
+        let places: [Int]
+        let cordoned: [String]
+    }
+
+    /// The logs of replicas, in their order. Those that are not there are made: in the directory that
+    /// the replica is assigned to, or else in the one that holds fewest. Does file work.
+    ///
+    /// Cordoned directories get no new logs as long as there are others.
+    func openLogs(
+        of replicas: [Replica], _ settings: BrokerConfiguration
+    ) -> [Result<Log, ReplicaProblem>] {
+        if replicas.isEmpty { return [] }
+        let choice = Choice(
+            places: partitionPlaces(settings), cordoned: settings.cordonedDirectories)
+        createTogether(replicas.filter { log(of: $0) == nil }, choice)
+        return replicas.map { replica in
+            Result { () throws(ReplicaProblem) in try openLog(of: replica, choice) }
+        }
+    }
+
+    private func openLog(
+        of replica: Replica, _ choice: Choice
+    ) throws(ReplicaProblem) -> Log {
+        do throws(LogError) {
+            if let directory = directory(of: replica), let log = directory.log(replica.partition) {
+                // Before compaction and retention may touch it, which need not wait for a leader.
+                if replica.hasPeers, log.highWatermark == nil {
+                    log.highWatermark = log.restoredHighWatermark ?? .zero
+                }
+                if log.topicID == .zero {
+                    world.log(
+                        .warn,
+                        "log \(replica.partition) had no topic id: it now has that of the topic with its name"
+                    )
+                }
+                return try directory.adoptLog(
+                    replica.partition, topicID: replica.topicID,
+                    configuration: replica.configuration)
+            }
+        } catch {
+            throw .log(error)
+        }
+        let home = directories[try home(of: replica, directories.map(\.logCount), choice)]
+        do throws(LogError) {
+            if let other = home.log(replica.partition) {
+                let path = try home.setAside(replica.partition)
+                world.log(
+                    .warn,
+                    "the log \(replica.partition) has topic id \(other.topicID), but the "
+                        + "topic's id is \(replica.topicID): its files are kept in \(path); "
+                        + "remove them if the records are not needed")
+            }
+            return try home.createLog(
+                replica.partition, topicID: replica.topicID, configuration: replica.configuration)
+        } catch {
+            throw .log(error)
+        }
+    }
+
+    /// Where the log of a replica without one is to be.
+    ///
+    /// - Parameter counts: how many logs each directory holds.
+    private func home(
+        of replica: Replica, _ counts: [Int], _ choice: Choice
+    ) throws(ReplicaProblem) -> Int {
+        let isWithheld = isWithheld(replica.partition.partition, of: replica.topicID)
+        if !isWithheld, let assigned = directoryIDs.firstIndex(of: replica.directory),
+            choice.places.contains(assigned)
+        {
+            return assigned
+        }
+        let isFree = [DirectoryID.unassigned, DirectoryID.migrating].contains(replica.directory)
+        guard replica.canBeFilled || isFree && !isWithheld else { throw .directoryMissing }
+        let online = choice.places.filter { !directories[$0].isOffline }
+        let open = online.filter { !choice.cordoned.contains(directories[$0].path) }
+        return (open.isEmpty ? online : open).min { counts[$0] < counts[$1] } ?? 0
+    }
+
+    /// Makes new logs, each directory's together, so that a thousand partitions do not wait for
+    /// thousands of syncs. What cannot be made so is left to `openLog`, which tries each by itself and
+    /// says why not.
+    private func createTogether(_ missing: [Replica], _ choice: Choice) {
+        if missing.count < 2 { return }
+        var counts = directories.map(\.logCount)
+        var shares = [[LogDirectory.NewLog]](repeating: [], count: directories.count)
+        for replica in missing {
+            guard let home = try? home(of: replica, counts, choice),
+                directories[home].log(replica.partition) == nil
+            else { continue }
+            counts[home] += 1
+            shares[home].append(
+                LogDirectory.NewLog(
+                    partition: replica.partition, topicID: replica.topicID,
+                    configuration: replica.configuration))
+        }
+        for (directory, share) in zip(directories, shares) where !share.isEmpty {
+            do throws(LogError) {
+                _ = try directory.createLogs(share)
+            } catch {
+                world.log(
+                    .debug,
+                    "\(share.count) new logs in \(directory.path) could not be created together: \(error)"
+                )
+            }
+        }
+    }
+
+    /// Sets a damaged log aside and makes an empty one in its place; nil where that fails.
+    package func renew(_ damaged: Log, _ settings: BrokerConfiguration) -> Log? {
+        let id = damaged.topicPartition
+        // An earlier attempt may have set it aside, and found no room for another.
+        guard
+            let home = directories.first(where: { $0.log(id) === damaged })
+                ?? partitionPlaces(settings).map({ directories[$0] })
+                .first(where: { !$0.isOffline && $0.log(id) == nil })
+        else { return nil }
+        do throws(LogError) {
+            if home.log(id) === damaged {
+                let path = try home.setAside(id)
+                world.log(
+                    .warn,
+                    "log \(id) is damaged, and is recreated from its leader; its old files "
+                        + "are kept in \(path): remove them")
+            }
+            return try home.createLog(
+                id, topicID: damaged.topicID, configuration: damaged.configuration)
+        } catch {
+            world.log(.error, "damaged log \(id) cannot be recreated: \(error)")
+            return nil
+        }
+    }
+
+    /// Deletes the replica's log, if there is one.
+    ///
+    /// - Parameter home: the log there stays.
+    func deleteLog(
+        _ partition: TopicPartition, of topicID: TopicID, except home: LogDirectory? = nil
+    ) {
+        for directory in directories
+        where directory !== home && directory.log(partition)?.topicID == topicID {
+            do throws(LogError) {
+                try directory.deleteLog(partition)
+            } catch {
+                world.log(.error, "removing \(partition): \(error)")
+            }
+        }
+    }
+
+    /// Logs of partitions that were given to other brokers while this one was away.
+    func movedLogs(
+        _ image: MetadataImage, node: BrokerID
+    ) -> [(partition: TopicPartition, topicID: TopicID)] {
+        directories.flatMap(\.logs).filter { log in
+            guard let partition = image.topic(log.topicID)?[log.topicPartition.partition] else {
+                return false
+            }
+            return partition.directory(on: node) == nil
+        }.map { ($0.topicPartition, $0.topicID) }
+    }
+
+    /// Deletes logs of replicas that other brokers have now.
+    func deleteMoved(_ logs: [(partition: TopicPartition, topicID: TopicID)]) {
+        if logs.isEmpty { return }
+        for log in logs { deleteLog(log.partition, of: log.topicID) }
+        world.log(
+            .info,
+            "other brokers have these replicas now, and their logs here are deleted: "
+                + logs.map(\.partition).firstFew)
+    }
+
+    /// Deletes what is left of topics that were deleted while this broker was away.
+    func deleteLogs(ofTopics topics: Set<TopicID>) {
+        if topics.isEmpty { return }
+        for log in directories.flatMap(\.logs) where topics.contains(log.topicID) {
+            world.log(.info, "deleting log \(log.topicPartition): its topic was deleted")
+            deleteLog(log.topicPartition, of: log.topicID)
+        }
+    }
+
+    /// Names logs that no replica of this broker has: a deletion was cut short, or somebody put them
+    /// there. They stay as they are, for nobody can know which it was.
+    package func logUnclaimed(_ image: MetadataImage, node: BrokerID) {
+        let unclaimed = directories.flatMap(\.logs).filter { log in
+            let id = log.topicPartition
+            if id == .metadataLog || id.topic == StoredTopic.cursors { return false }
+            return image.topic(log.topicID)?[id.partition]?.directory(on: node) == nil
+        }
+        for log in unclaimed.prefix(Self.namedLimit) {
+            world.log(
+                .warn,
+                "log \(log.topicPartition) belongs to no topic of this cluster: it is left as it is"
+            )
+        }
+        if unclaimed.count > Self.namedLimit {
+            world.log(
+                .warn,
+                "\(unclaimed.count - Self.namedLimit) more logs belong to no topic of this cluster")
+        }
+    }
+
+    /// Logs that are named one by one.
+    private static var namedLimit: Int { 20 }
+}
+
+extension Storage {
+    /// Notes in the stores' lists which of their topics are this cluster's.
+    ///
+    /// - Parameter image: on disk; nobody has been served with it yet.
+    func noteAdoptions(_ image: MetadataImage) {
+        for directory in directories {
+            do throws(LogStoreError) {
+                try StoredTopic.note(
+                    adoptionBy: clusterID, of: { image.topic($0) != nil }, in: directory.path,
+                    world.files)
+            } catch {
+                world.log(
+                    .warn,
+                    "the list of the embedded store in \(directory.path) cannot be brought up to date: "
+                        + "\(error). Topics that are deleted before the next start may come back")
+            }
+        }
+    }
+}

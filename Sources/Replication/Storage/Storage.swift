@@ -1,0 +1,130 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import LogCore
+package import Synchronization
+
+/// The broker's log directories. Whose logs they hold: `Storage+Replicas.swift`; which of them has
+/// the metadata: `Storage+Metadata.swift`.
+///
+/// Callable from any thread; the directories guard themselves.
+package final class Storage: Sendable {
+    package let world: World
+    package let clusterID: String
+    package let directories: [LogDirectory]
+    /// The id of each directory, in the same order.
+    package let directoryIDs: [UUID128]
+    /// Paths of directories that were empty and that this start has made ready.
+    package let newDirectories: [String]
+    /// Paths of `log.dirs` that could not be used at the start; none of `directories`.
+    package let unusableDirectories: [String]
+    /// This life of the broker.
+    package let incarnation: UUID128
+    /// How long the broker has to wait for its slowest directory, as `DiskWatch` last measured it.
+    package let diskWaitSeconds = Atomic<Int32>(0)
+    private let withheld = Mutex<[TopicID: Set<PartitionIndex>]>([:])
+
+    package init(
+        world: World, clusterID: String, directories: [LogDirectory], directoryIDs: [UUID128],
+        newDirectories: [String], unusableDirectories: [String]
+    ) {
+        precondition(directories.count == directoryIDs.count, "one id a directory")
+        self.world = world
+        self.clusterID = clusterID
+        self.directories = directories
+        self.directoryIDs = directoryIDs
+        self.newDirectories = newDirectories
+        self.unusableDirectories = unusableDirectories
+        incarnation = .random(world.random)
+        for directory in directories { directory.begin(incarnation) }
+    }
+
+    /// From now on no log is made for these replicas: their records may be in a missing directory.
+    package func withhold(_ replicas: [TopicID: Set<PartitionIndex>]) {
+        withheld.withLock { $0 = replicas }
+    }
+
+    package func isWithheld(_ partition: PartitionIndex, of topicID: TopicID) -> Bool {
+        withheld.withLock { $0[topicID]?.contains(partition) ?? false }
+    }
+
+    /// Those that failed while they were in use.
+    package var offlineDirectoryIDs: [UUID128] {
+        zip(directories, directoryIDs).filter { $0.0.isOffline }.map(\.1)
+    }
+
+    /// The life of the broker that closed all directories cleanly; none where one of them was not, or has no say.
+    package var lastBrokerEpoch: BrokerEpoch {
+        let epochs = Set(directories.map(\.report.brokerEpoch))
+        guard unusableDirectories.isEmpty, epochs.count == 1 else { return .none }
+        return epochs.first ?? .none
+    }
+
+    /// Whether the broker still has all that it had written when that life of it ended.
+    ///
+    /// - Parameter lives: what a log directory says of that.
+    package func hasAll(
+        of life: BrokerImage, by lives: (LogDirectory) -> UnbrokenLives = \.lives
+    ) -> Bool {
+        unusableDirectories.isEmpty
+            && directories.allSatisfy { lives($0).contains(life.epoch, life.incarnationID) }
+    }
+
+    /// How many of `log.dirs` are out of use.
+    package var offlineCount: Int {
+        unusableDirectories.count + directories.count(where: \.isOffline)
+    }
+
+    /// Retention, rolling by time, flushing by time, removal of what is marked for it, checkpoints.
+    /// Blocks; for a background thread.
+    ///
+    /// Only a partition's leader deletes records for their age; followers go by its log start offset.
+    ///
+    /// - Parameter now: nil while the clock has not been compared with those of other brokers.
+    func keepHouse(now: Timestamp?, _ view: ClusterView) {
+        func led(_ id: TopicPartition) -> Partition? {
+            try? view.partition(id.topic, id.partition.rawValue)
+        }
+        for directory in directories where !directory.isOffline {
+            let trimmed = directory.housekeeping(now: now ?? world.clock.wall()) {
+                now != nil && led($0) != nil
+            }
+            // The followers of an idle partition would not ask for its new start.
+            for id in trimmed { led(id)?.wakeAll() }
+            do throws(LogError) {
+                try directory.writeCheckpoints()
+            } catch {
+                world.log(.error, "cannot write the checkpoints of \(directory.path): \(error)")
+            }
+        }
+    }
+
+    /// Cleans compacted logs until none is due, each directory in its turn. Blocks; for a
+    /// background thread.
+    package func compact(_ resources: CleaningResources) {
+        var cleaned = true
+        while cleaned, !resources.isCancelled() {
+            cleaned = false
+            for directory in directories where !directory.isOffline {
+                let now = world.clock.wall()
+                if directory.cleanFilthiest(now: now, resources) != nil { cleaned = true }
+            }
+        }
+    }
+
+    /// Flushes everything and marks the directories as cleanly closed. Returns false where one
+    /// could not be.
+    ///
+    /// - Parameter brokerEpoch: for the next registration (KIP-966).
+    package func close(brokerEpoch: BrokerEpoch = .none) -> Bool {
+        var isClean = true
+        for directory in directories {
+            do throws(LogError) {
+                try directory.close(brokerEpoch: brokerEpoch)
+            } catch {
+                world.log(.error, "cannot close \(directory.path): \(error)")
+                isClean = false
+            }
+        }
+        return isClean
+    }
+}

@@ -1,0 +1,269 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+extension JoinGroupRequest: GroupMemberRequest {}
+extension SyncGroupRequest: GroupMemberRequest {}
+extension HeartbeatRequest: GroupMemberRequest {}
+extension LeaveGroupRequest: GroupMemberRequest {}
+
+extension JoinGroupResponse: RefusableResponse {}
+extension SyncGroupResponse: RefusableResponse {}
+extension HeartbeatResponse: RefusableResponse {}
+extension LeaveGroupResponse: RefusableResponse {}
+extension ConsumerGroupHeartbeatResponse: RefusableResponse {}
+
+extension ConsumerGroupHeartbeatRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<ConsumerGroupHeartbeatResponse> {
+        guard access.allows(.read, .group(groupId)) else {
+            return .refused(.notAllowed(.groupAuthorizationFailed))
+        }
+        // A pattern is never refused: the coordinator leaves out what the client may not describe.
+        let mayHaveTopics = (subscribedTopicNames ?? []).allSatisfy {
+            access.allows(.describe, .topic($0))
+        }
+        return mayHaveTopics ? .allowed : .refused(.notAllowed(.topicAuthorizationFailed))
+    }
+}
+
+extension OffsetCommitRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<OffsetCommitResponse> {
+        let mayHaveGroup = access.allows(.read, .group(groupId))
+        let code = mayHaveGroup ? ErrorCode.topicAuthorizationFailed : .groupAuthorizationFailed
+        let refused =
+            mayHaveGroup
+            ? access.takeRefused(from: &topics, .read) { access.topic($0.name, $0.topicId) }
+            : topics
+        let answers = refused.map { topic in
+            var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
+            (answer.name, answer.topicId) = (topic.name, topic.topicId)
+            answer.partitions = topic.partitions.map { asked in
+                var part = OffsetCommitResponse.OffsetCommitResponsePartition()
+                (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
+                return part
+            }
+            return answer
+        }
+        if !mayHaveGroup {
+            var response = OffsetCommitResponse()
+            response.topics = answers
+            return .refused(response)
+        }
+        return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
+    }
+}
+
+extension OffsetFetchRequest: GuardedRequest {
+    /// What is not allowed to be seen is left out where all is asked for, else refused.
+    mutating func restrict(to access: Access) -> Verdict<OffsetFetchResponse> {
+        // Before version 8 there is one group, and no list.
+        if groups.isEmpty, !access.allows(.describe, .group(groupId)) {
+            var response = OffsetFetchResponse.notAllowed(.groupAuthorizationFailed)
+            // Before version 2 only partitions have a code.
+            response.topics = Self.refusals(topics ?? [], .groupAuthorizationFailed)
+            return .refused(response)
+        }
+        // Whoever names a topic hears that it is refused: without a word he would begin anew.
+        let ofOne = refuseTopics(access)
+        let refused = access.takeRefused(from: &groups, .describe) { .group($0.groupId) }
+        let ofGroups = Dictionary(
+            groups.indices.map { (groups[$0].groupId.exact, refuseTopics(of: $0, access)) }
+        ) { first, _ in first }
+        let answers = refused.map { asked in
+            var answer = OffsetFetchResponse.OffsetFetchResponseGroup()
+            answer.groupId = asked.groupId
+            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
+            return answer
+        }
+        return .partly { response in
+            response.topics.removeAll { !access.allows(.describe, .topic($0.name)) }
+            for index in response.groups.indices {
+                response.groups[index].topics.removeAll { topic in
+                    access.topic(topic.name, topic.topicId).map { !access.allows(.describe, $0) }
+                        ?? false
+                }
+            }
+            response.topics += ofOne
+            for index in response.groups.indices {
+                response.groups[index].topics += ofGroups[response.groups[index].groupId] ?? []
+            }
+            response.groups += answers
+        }
+    }
+
+    private mutating func refuseTopics(
+        _ access: Access
+    ) -> [OffsetFetchResponse.OffsetFetchResponseTopic] {
+        guard var named = topics else { return [] }
+        defer { topics = named }
+        let refused = access.takeRefused(from: &named, .describe) { .topic($0.name) }
+        return Self.refusals(refused, .topicAuthorizationFailed)
+    }
+
+    private static func refusals(_ topics: [OffsetFetchRequestTopic], _ code: ErrorCode)
+        -> [OffsetFetchResponse.OffsetFetchResponseTopic]
+    {
+        topics.map { asked in
+            var answer = OffsetFetchResponse.OffsetFetchResponseTopic()
+            answer.name = asked.name
+            answer.partitions = asked.partitionIndexes.map { index in
+                var part = OffsetFetchResponse.OffsetFetchResponsePartition()
+                (part.partitionIndex, part.committedOffset) = (index, -1)
+                part.errorCode = code.rawValue
+                return part
+            }
+            return answer
+        }
+    }
+
+    private mutating func refuseTopics(
+        of group: Int, _ access: Access
+    ) -> [OffsetFetchResponse.OffsetFetchResponseTopics] {
+        guard var named = groups[group].topics else { return [] }
+        defer { groups[group].topics = named }
+        let refused = access.takeRefused(from: &named, .describe) {
+            access.topic($0.name, $0.topicId)
+        }
+        return refused.map { asked in
+            var answer = OffsetFetchResponse.OffsetFetchResponseTopics()
+            (answer.name, answer.topicId) = (asked.name, asked.topicId)
+            answer.partitions = asked.partitionIndexes.map { index in
+                var part = OffsetFetchResponse.OffsetFetchResponsePartitions()
+                (part.partitionIndex, part.committedOffset) = (index, -1)
+                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                return part
+            }
+            return answer
+        }
+    }
+}
+extension OffsetFetchResponse: RefusableResponse {}
+
+extension OffsetDeleteRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<OffsetDeleteResponse> {
+        guard access.allows(.delete, .group(groupId)) else {
+            return .refused(.notAllowed(.groupAuthorizationFailed))
+        }
+        let refused = access.takeRefused(from: &topics, .read) { .topic($0.name) }
+        if refused.isEmpty { return .allowed }
+        let answers = refused.map { topic in
+            var answer = OffsetDeleteResponse.OffsetDeleteResponseTopic()
+            answer.name = topic.name
+            answer.partitions = topic.partitions.map { asked in
+                var part = OffsetDeleteResponse.OffsetDeleteResponsePartition()
+                part.partitionIndex = asked.partitionIndex
+                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                return part
+            }
+            return answer
+        }
+        return .partly { $0.topics += answers }
+    }
+}
+extension OffsetDeleteResponse: RefusableResponse {}
+
+// MARK: For operators
+
+extension DescribeGroupsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DescribeGroupsResponse> {
+        let answers = access.takeRefused(from: &groups, .describe) { .group($0) }.map { id in
+            var answer = DescribeGroupsResponse.DescribedGroup()
+            answer.groupId = id
+            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
+            return answer
+        }
+        let ofGroups = includeAuthorizedOperations
+        if answers.isEmpty, !ofGroups { return .allowed }
+        return .partly { response in
+            for index in response.groups.indices where ofGroups {
+                response.groups[index].authorizedOperations = access.allowed(
+                    among: AuthorizedOperations.group, .group(response.groups[index].groupId))
+            }
+            response.groups += answers
+        }
+    }
+}
+
+extension ConsumerGroupDescribeRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<ConsumerGroupDescribeResponse> {
+        let answers = access.takeRefused(from: &groupIds, .describe) { .group($0) }.map { id in
+            var answer = ConsumerGroupDescribeResponse.DescribedGroup()
+            answer.groupId = id
+            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
+            return answer
+        }
+        let ofGroups = includeAuthorizedOperations
+        return .partly { response in
+            for index in response.groups.indices {
+                let group = response.groups[index]
+                let topics = group.members.flatMap { member in
+                    member.subscribedTopicNames
+                        + (member.assignment.topicPartitions
+                        + member.targetAssignment.topicPartitions).map(\.topicName)
+                }.exactSet
+                if !topics.allSatisfy({ access.allows(.describe, .topic($0.text)) }) {
+                    var hidden = ConsumerGroupDescribeResponse.DescribedGroup()
+                    hidden.groupId = group.groupId
+                    hidden.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                    response.groups[index] = hidden
+                } else if ofGroups {
+                    response.groups[index].authorizedOperations = access.allowed(
+                        among: AuthorizedOperations.group, .group(group.groupId))
+                }
+            }
+            response.groups += answers
+        }
+    }
+}
+
+extension ListGroupsRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<ListGroupsResponse> {
+        if access.allows(.describe, .cluster) { return .allowed }
+        return .partly { response in
+            response.groups.removeAll { !access.allows(.describe, .group($0.groupId)) }
+        }
+    }
+}
+
+extension DeleteGroupsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DeleteGroupsResponse> {
+        let answers = access.takeRefused(from: &groupsNames, .delete) { .group($0) }.map { id in
+            var answer = DeleteGroupsResponse.DeletableGroupResult()
+            answer.groupId = id
+            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
+            return answer
+        }
+        return answers.isEmpty ? .allowed : .partly { $0.results += answers }
+    }
+}
+
+extension FindCoordinatorRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<FindCoordinatorResponse> {
+        let isTransaction = keyType == 1
+        let code: ErrorCode =
+            isTransaction ? .transactionalIdAuthorizationFailed : .groupAuthorizationFailed
+        func resource(_ key: String) -> AccessResource {
+            isTransaction ? .transactionalID(key) : .group(key)
+        }
+        // Before version 4 there is one key, and no list.
+        if coordinatorKeys.isEmpty, !access.allows(.describe, resource(key)) {
+            var response = FindCoordinatorResponse()
+            (response.errorCode, response.nodeId, response.port) = (code.rawValue, -1, -1)
+            return .refused(response)
+        }
+        let answers = access.takeRefused(from: &coordinatorKeys, .describe, resource).map { key in
+            var answer = FindCoordinatorResponse.Coordinator()
+            (answer.key, answer.errorCode) = (key, code.rawValue)
+            (answer.nodeId, answer.port) = (-1, -1)
+            return answer
+        }
+        if answers.isEmpty { return .allowed }
+        // Asking makes the coordinators' topics.
+        if coordinatorKeys.isEmpty {
+            var response = FindCoordinatorResponse()
+            response.coordinators = answers
+            return .refused(response)
+        }
+        return .partly { $0.coordinators += answers }
+    }
+}

@@ -1,0 +1,244 @@
+internal import ApusCoordination
+internal import ApusMetadata
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+extension MetadataRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<MetadataResponse> {
+        var named = topics ?? []
+        var refused = takeUncreatable(from: &named, access)
+        refused += access.takeRefused(from: &named, .describe) {
+            access.topic($0.name, $0.topicId)
+        }
+        if topics != nil { topics = named }
+        let answers = refused.map { topic in
+            var answer = MetadataResponse.MetadataResponseTopic()
+            (answer.name, answer.topicId) = (topic.name, topic.topicId)
+            answer.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+            return answer
+        }
+        let isNothingLeft = named.isEmpty && !answers.isEmpty
+        let (ofTopics, ofCluster) = (
+            includeTopicAuthorizedOperations, includeClusterAuthorizedOperations
+        )
+        return .partly { response in
+            // In version 0 an empty list asks for all.
+            if isNothingLeft { response.topics = [] }
+            response.topics.removeAll { topic in
+                topic.name.map { !access.allows(.describe, .topic($0)) } ?? false
+            }
+            for index in response.topics.indices where ofTopics {
+                guard let name = response.topics[index].name else { continue }
+                response.topics[index].topicAuthorizedOperations = access.allowed(
+                    among: AuthorizedOperations.topic, .topic(name))
+            }
+            if ofCluster { response.clusterAuthorizedOperations = access.clusterOperations }
+            response.topics += answers
+        }
+    }
+
+    /// Takes out the missing topics that the request would create without the right to.
+    private mutating func takeUncreatable(
+        from named: inout [MetadataRequestTopic], _ access: Access
+    ) -> [MetadataRequestTopic] {
+        guard allowAutoTopicCreation, !access.allows(.create, .cluster) else { return [] }
+        func missing(_ topic: MetadataRequestTopic) -> AccessResource? {
+            guard let name = topic.name, topic.topicId == .zero,
+                access.image.topic(named: name) == nil, access.allows(.describe, .topic(name))
+            else { return nil }
+            return .topic(name)
+        }
+        let refused = access.takeRefused(from: &named, .create, missing)
+        allowAutoTopicCreation = named.contains { missing($0) != nil }
+        return refused
+    }
+}
+
+extension DescribeTopicPartitionsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DescribeTopicPartitionsResponse> {
+        if topics.isEmpty {
+            // Pages are made of what may be seen: what begins the next one is told, too.
+            topics = access.image.topicIDs.names.filter { access.allows(.describe, .topic($0)) }.map
+            { name in
+                var topic = TopicRequest()
+                topic.name = name
+                return topic
+            }
+        }
+        let refused = access.takeRefused(from: &topics, .describe) { .topic($0.name) }
+        let answers = refused.map { topic in
+            var answer = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic()
+            answer.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+            answer.name = topic.name
+            return answer
+        }
+        // Without names it would ask for all.
+        if topics.isEmpty {
+            var response = DescribeTopicPartitionsResponse()
+            response.topics = answers
+            return .refused(response)
+        }
+        return .partly { response in
+            for index in response.topics.indices {
+                guard let name = response.topics[index].name else { continue }
+                response.topics[index].topicAuthorizedOperations = access.allowed(
+                    among: AuthorizedOperations.topic, .topic(name))
+            }
+            response.topics += answers
+        }
+    }
+}
+
+extension CreateTopicsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<CreateTopicsResponse> {
+        var rest = self
+        rest.topics =
+            access.allows(.create, .cluster)
+            ? [] : access.takeRefused(from: &topics, .create) { .topic($0.name) }
+        let answers = rest.refused(.topicNotAllowed).topics
+        return .partly { response in
+            // What a topic has got is for those who may see its settings.
+            for index in response.topics.indices {
+                let topic = response.topics[index]
+                if topic.errorCode != 0 || access.allows(.describeConfigs, .topic(topic.name)) {
+                    continue
+                }
+                response.topics[index].configs = nil
+                response.topics[index].topicConfigErrorCode =
+                    ErrorCode.topicAuthorizationFailed.rawValue
+                (response.topics[index].numPartitions, response.topics[index].replicationFactor) = (
+                    -1, -1
+                )
+            }
+            response.topics += answers
+        }
+    }
+}
+
+extension DeleteTopicsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DeleteTopicsResponse> {
+        if access.allows(.delete, .cluster) { return .allowed }
+        var refusals: [DeleteTopicsResponse.DeletableTopicResult] = []
+        func isRefused(_ name: String?, _ id: UUID128) -> Bool {
+            guard let refusal = Self.refusal(name, id, access) else { return false }
+            refusals.append(refusal)
+            return true
+        }
+        topics.removeAll { isRefused($0.name, $0.topicId) }
+        topicNames.removeAll { isRefused($0, .zero) }
+        return refusals.isEmpty ? .allowed : .partly { [refusals] in $0.responses += refusals }
+    }
+
+    /// A topic's id needs Delete. Its name needs Describe too, because the response tells whether it
+    /// exists. The controller refuses an unknown id, and an entry with both a name and an id.
+    private static func refusal(_ name: String?, _ id: UUID128, _ access: Access)
+        -> DeleteTopicsResponse.DeletableTopicResult?
+    {
+        var result = DeleteTopicsResponse.DeletableTopicResult()
+        (result.name, result.topicId) = (name, id)
+        var refusal = Refusal.topicNotAllowed
+        if let name {
+            guard id == .zero else { return nil }
+            if access.allows(.describe, .topic(name)) {
+                if access.allows(.delete, .topic(name)) { return nil }
+                if access.image.topic(named: name) == nil {
+                    refusal = Refusal(.unknownTopicOrPartition, "There is no topic '\(name)'.")
+                }
+            }
+        } else {
+            guard let topic = access.image.topic(id) else { return nil }
+            if access.allows(.describe, .topic(topic.name)) { result.name = topic.name }
+            if access.allows(.delete, .topic(topic.name)) { return nil }
+        }
+        (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
+        return result
+    }
+}
+
+extension CreatePartitionsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<CreatePartitionsResponse> {
+        var rest = self
+        rest.topics = access.takeRefused(from: &topics, .alter) { .topic($0.name) }
+        if rest.topics.isEmpty { return .allowed }
+        let answers = rest.refused(.topicNotAllowed).results
+        return .partly { $0.results += answers }
+    }
+}
+
+extension Refusal {
+    static let topicNotAllowed = Refusal(
+        .topicAuthorizationFailed, "Topic authorization failed.")
+}
+
+// MARK: Settings
+
+/// What settings belong to.
+private func resource(_ type: Int8, _ name: String) -> AccessResource {
+    switch ConfigResourceType(rawValue: type) {
+    case .topic: .topic(name)
+    case .group: .group(name)
+    default: .cluster
+    }
+}
+
+private func refusal(_ type: Int8) -> Refusal {
+    switch ConfigResourceType(rawValue: type) {
+    case .topic: .topicNotAllowed
+    case .group: Refusal(.groupAuthorizationFailed, "Group authorization failed.")
+    default: Refusal(.clusterAuthorizationFailed, "Cluster authorization failed.")
+    }
+}
+
+extension DescribeConfigsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DescribeConfigsResponse> {
+        let refused = access.takeRefused(from: &resources, .describeConfigs) {
+            resource($0.resourceType, $0.resourceName)
+        }
+        if refused.isEmpty { return .allowed }
+        let answers = refused.map { asked in
+            var answer = DescribeConfigsResponse.DescribeConfigsResult()
+            (answer.resourceType, answer.resourceName) = (asked.resourceType, asked.resourceName)
+            let refusal = refusal(asked.resourceType)
+            (answer.errorCode, answer.errorMessage) = (refusal.code.rawValue, refusal.message)
+            return answer
+        }
+        return .partly { $0.results += answers }
+    }
+}
+
+extension AlterConfigsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<AlterConfigsResponse> {
+        let refused = access.takeRefused(from: &resources, .alterConfigs) {
+            resource($0.resourceType, $0.resourceName)
+        }
+        if refused.isEmpty { return .allowed }
+        let answers = refused.flatMap { asked in
+            refusal(asked.resourceType).each(of: [asked]) {
+                (result: inout AlterConfigsResponse.AlterConfigsResourceResponse, asked) in
+                (result.resourceType, result.resourceName) = (
+                    asked.resourceType, asked.resourceName
+                )
+            }
+        }
+        return .partly { $0.responses += answers }
+    }
+}
+
+extension IncrementalAlterConfigsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<IncrementalAlterConfigsResponse> {
+        let refused = access.takeRefused(from: &resources, .alterConfigs) {
+            resource($0.resourceType, $0.resourceName)
+        }
+        if refused.isEmpty { return .allowed }
+        let answers = refused.flatMap { asked in
+            refusal(asked.resourceType).each(of: [asked]) {
+                (result: inout IncrementalAlterConfigsResponse.AlterConfigsResourceResponse, asked)
+                in
+                (result.resourceType, result.resourceName) = (
+                    asked.resourceType, asked.resourceName
+                )
+            }
+        }
+        return .partly { $0.responses += answers }
+    }
+}

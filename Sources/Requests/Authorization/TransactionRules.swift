@@ -1,0 +1,130 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+package import ApusWireProtocol
+
+extension InitProducerIdRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<InitProducerIdResponse> {
+        if let id = transactionalId {
+            return access.allows(.write, .transactionalID(id))
+                ? .allowed : .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+        }
+        // Who may write anywhere may do so without duplicates (KIP-679).
+        return access.allows(.idempotentWrite, .cluster)
+            || access.allowsSomewhere(.write, with: .topic)
+            ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+    }
+}
+extension InitProducerIdResponse: RefusableResponse {}
+
+extension AddOffsetsToTxnRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<AddOffsetsToTxnResponse> {
+        if !access.allows(.write, .transactionalID(transactionalId)) {
+            return .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+        }
+        return access.allows(.read, .group(groupId))
+            ? .allowed : .refused(.notAllowed(.groupAuthorizationFailed))
+    }
+}
+extension AddOffsetsToTxnResponse: RefusableResponse {}
+
+extension EndTxnRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<EndTxnResponse> {
+        access.allows(.write, .transactionalID(transactionalId))
+            ? .allowed : .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+    }
+}
+extension EndTxnResponse: RefusableResponse {}
+
+extension AddPartitionsToTxnRequest: GuardedRequest {
+    /// From version 4 on brokers ask, for several transactions at once. A client's request is refused as a whole:
+    /// with some of its partitions missing, nothing may be written.
+    func restrict(to access: Access) -> Verdict<AddPartitionsToTxnResponse> {
+        if !transactions.isEmpty {
+            return access.allows(.clusterAction, .cluster)
+                ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+        }
+        let mayHaveID = access.allows(.write, .transactionalID(v3AndBelowTransactionalId))
+        let refused = v3AndBelowTopics.map(\.name).filter { !access.allows(.write, .topic($0)) }
+            .exactSet
+        if mayHaveID, refused.isEmpty { return .allowed }
+        var response = AddPartitionsToTxnResponse()
+        response.resultsByTopicV3AndBelow = v3AndBelowTopics.map { topic in
+            let code: ErrorCode =
+                !mayHaveID
+                ? .transactionalIdAuthorizationFailed
+                : refused.contains(topic.name) ? .topicAuthorizationFailed : .operationNotAttempted
+            var answer = AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult()
+            answer.name = topic.name
+            answer.resultsByPartition = topic.partitions.map { index in
+                var part = AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult()
+                (part.partitionIndex, part.partitionErrorCode) = (index, code.rawValue)
+                return part
+            }
+            return answer
+        }
+        return .refused(response)
+    }
+}
+extension AddPartitionsToTxnResponse: RefusableResponse {}
+
+extension TxnOffsetCommitRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<TxnOffsetCommitResponse> {
+        let whole: ErrorCode? =
+            if !access.allows(.write, .transactionalID(transactionalId)) {
+                .transactionalIdAuthorizationFailed
+            } else {
+                access.allows(.read, .group(groupId)) ? nil : .groupAuthorizationFailed
+            }
+        let refused =
+            whole == nil ? access.takeRefused(from: &topics, .read) { .topic($0.name) } : topics
+        let code = whole ?? .topicAuthorizationFailed
+        let answers = refused.map { topic in
+            var answer = TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic()
+            answer.name = topic.name
+            answer.partitions = topic.partitions.map { asked in
+                var part = TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition()
+                (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
+                return part
+            }
+            return answer
+        }
+        if whole != nil {
+            var response = TxnOffsetCommitResponse()
+            response.topics = answers
+            return .refused(response)
+        }
+        return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
+    }
+}
+
+extension DescribeTransactionsRequest: GuardedRequest {
+    mutating func restrict(to access: Access) -> Verdict<DescribeTransactionsResponse> {
+        let refused = access.takeRefused(from: &transactionalIds, .describe) {
+            .transactionalID($0)
+        }
+        let answers = refused.map { id in
+            var answer = DescribeTransactionsResponse.TransactionState()
+            answer.transactionalId = id
+            answer.errorCode = ErrorCode.transactionalIdAuthorizationFailed.rawValue
+            return answer
+        }
+        return .partly { response in
+            for index in response.transactionStates.indices {
+                response.transactionStates[index].topics.removeAll {
+                    !access.allows(.describe, .topic($0.topic))
+                }
+            }
+            response.transactionStates += answers
+        }
+    }
+}
+
+extension ListTransactionsRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<ListTransactionsResponse> {
+        .partly { response in
+            response.transactionStates.removeAll {
+                !access.allows(.describe, .transactionalID($0.transactionalId))
+            }
+        }
+    }
+}

@@ -1,0 +1,223 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+internal import LogCore
+
+/// Reads the partitions of one fetch, as often as it takes until there is enough.
+struct FetchReading: Sendable {
+    var plan: FetchPlan
+    let version: Int16
+    let view: CurrentView
+    let maxBytes: Int
+    let minBytes: Int
+    let isolation: Isolation
+    /// nil for a consumer.
+    let follower: FetchingFollower?
+    let connection: UInt64
+    /// nil sends records unchecked.
+    let checks: ReadChecks?
+    /// Where a consumer stands (`client.rack`); empty where it does not say.
+    var rack = ""
+    /// Not even one batch is read.
+    var isThrottled = false
+
+    /// The same for other partitions.
+    func reading(_ targets: [FetchTarget]) -> FetchReading {
+        var other = self
+        other.plan.targets = targets
+        return other
+    }
+
+    /// - Parameter isNews: false where the same fetch is read again.
+    func read(isNews: Bool = false) -> FetchOutcome {
+        let cluster = view.now
+        var outcome = FetchOutcome(capacity: plan.targets.count, isForFollower: follower != nil)
+        var room = maxBytes
+        for target in plan.targets {
+            var source: Partition?
+            do throws(Refusal) {
+                let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
+                let partition = try partition(topic, target, in: cluster)
+                source = partition
+                try partition.check(currentLeaderEpoch: target.currentLeaderEpoch)
+                let nearer = nearerReplica(of: partition, target, in: cluster)
+                let isFirst = outcome.byteCount == 0 && !outcome.isChecking
+                var (read, checkingCount) = try readChecked(
+                    target, of: partition, room: nearer == nil ? room : 0,
+                    minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
+                read.preferred = nearer
+                // What is being checked takes room too, so that no more is checked than will be sent.
+                room = max(room - read.slice.count - checkingCount, 0)
+                if checkingCount > 0 { outcome.isChecking = true }
+                outcome.add(target, of: partition, read)
+            } catch {
+                if error.code == .offsetOutOfRange, let source {
+                    checks?.checkLastSent(of: source, to: reader, asking: nil)
+                }
+                outcome.add(target, of: source, error)
+            }
+        }
+        outcome.isEnough =
+            outcome.hasError || outcome.byteCount >= minBytes || outcome.isCutShort
+            || !outcome.sources.contains { $0 != nil }
+        if outcome.isChecking { outcome.isEnough = false }
+        return outcome
+    }
+
+    private var reader: SentPlaces.Reader {
+        SentPlaces.Reader(connection: connection, isFollower: follower != nil)
+    }
+
+    /// What may be sent for one target, and how many bytes are withheld until they have been checked.
+    private func readChecked(
+        _ target: FetchTarget, of partition: Partition, room: Int, minOneBatch: Bool, isNews: Bool
+    ) throws(Refusal) -> (read: PartitionSlice, checkingCount: Int) {
+        var found = try read(
+            target, of: partition, room: room, minOneBatch: minOneBatch, isNews: isNews)
+        guard found.slice.count > 0, let checks else { return (found, 0) }
+        if isNews, checks.checkLastSent(of: partition, to: reader, asking: target.fetchOffset) {
+            found = try read(target, of: partition, room: room, minOneBatch: minOneBatch)
+        }
+        switch checks.verdict(on: found.slice, of: partition) {
+        case .send: return (found, 0)
+        case .checking: return (found.prefix(0), found.slice.count)
+        case .sendOnly(let count): return (found.prefix(count), 0)
+        case .refuse(let refusal): throw refusal
+        }
+    }
+
+    /// The partition as its leader has it, or also as a follower does where a consumer means that: who
+    /// names neither the leader epoch nor its rack takes this broker for the leader, and is told who is.
+    private func partition(
+        _ topic: String, _ target: FetchTarget, in cluster: ClusterView
+    ) throws(Refusal) -> Partition {
+        let isMeant = target.currentLeaderEpoch >= 0 || !rack.isEmpty
+        if follower == nil, isMeant, version >= 11 {
+            return try cluster.replica(topic, target.partition)
+        }
+        return try cluster.partition(topic, target.partition)
+    }
+
+    /// The replica in a consumer's rack, where this one is in another and consumers are to read near by.
+    private func nearerReplica(
+        of partition: Partition, _ target: FetchTarget, in cluster: ClusterView
+    ) -> BrokerID? {
+        guard !rack.isEmpty, follower == nil, version >= 11, partition.isLeading,
+            cluster.settings.replicas.selectsByRack, cluster.settings.rack?.exact != rack.exact
+        else { return nil }
+        return partition.followers(having: target.fetchOffset).first { id in
+            guard let broker = cluster.image.broker(id) else { return false }
+            return broker.isActive && broker.rack?.exact == rack.exact
+        }
+    }
+
+    /// What there is for one target, whether or not it may be sent.
+    ///
+    /// - Parameter room: the most bytes, whatever the client allows for the partition.
+    func read(
+        _ target: FetchTarget, of partition: Partition, room: Int, minOneBatch: Bool,
+        isNews: Bool = false
+    ) throws(Refusal) -> PartitionSlice {
+        let maxBytes = min(max(target.maxBytes, 0), room)
+        guard let follower else {
+            return try partition.read(
+                from: target.fetchOffset, isolation: isolation, maxBytes: maxBytes,
+                minOneBatch: minOneBatch)
+        }
+        return try partition.read(
+            by: follower, in: LeaderEpoch(target.currentLeaderEpoch), from: target.fetchOffset,
+            lastEpoch: target.lastEpoch,
+            logStart: target.logStart, maxBytes: maxBytes, minOneBatch: minOneBatch, isNews: isNews)
+    }
+}
+
+/// What reading all partitions of a fetch gave.
+struct FetchOutcome {
+    let isForFollower: Bool
+    private(set) var byteCount = 0
+    /// Something is wrong with a partition that is there.
+    private(set) var hasError = false
+    /// Records end where a segment or a limit does, and more are there: waiting brings no more.
+    private(set) var isCutShort = false
+    /// Records are withheld until they have been checked, which wakes the partition's waiters.
+    var isChecking = false
+    var isEnough = false
+    var targets: [FetchTarget] = []
+    /// What is answered for each of `targets`.
+    private(set) var data: [FetchResponse.PartitionData] = []
+    /// Each of `targets`; nil where there is no such partition.
+    private(set) var sources: [Partition?] = []
+
+    init(capacity: Int, isForFollower: Bool) {
+        self.isForFollower = isForFollower
+        targets.reserveCapacity(capacity)
+        data.reserveCapacity(capacity)
+        sources.reserveCapacity(capacity)
+    }
+
+    func byteCount(at target: Int) -> Int { data[target].records?.count ?? 0 }
+
+    mutating func add(
+        _ target: FetchTarget, of partition: Partition, _ read: PartitionSlice
+    ) {
+        let slice = read.slice
+        var data = FetchResponse.PartitionData()
+        data.partitionIndex = target.partition
+        data.highWatermark = read.highWatermark.rawValue
+        data.lastStableOffset = min(slice.lastStableOffset, read.highWatermark).rawValue
+        data.logStartOffset = slice.logStartOffset.rawValue
+        data.abortedTransactions = read.aborted?.map { transaction in
+            var aborted = FetchResponse.AbortedTransaction()
+            aborted.producerId = transaction.producerID.rawValue
+            aborted.firstOffset = transaction.firstOffset.rawValue
+            return aborted
+        }
+        data.records = slice.payload ?? .bytes(.empty)
+        if let end = read.diverging {
+            data.divergingEpoch.epoch = end.epoch.rawValue
+            data.divergingEpoch.endOffset = end.endOffset.rawValue
+            isCutShort = true
+        }
+        if let preferred = read.preferred {
+            data.preferredReadReplica = preferred.rawValue
+            isCutShort = true
+        }
+        byteCount += slice.count
+        if slice.isTruncatedByLimit { isCutShort = true }
+        targets.append(target)
+        targets[targets.count - 1].isSettled = read.isSettled
+        self.data.append(data)
+        sources.append(partition)
+    }
+
+    mutating func add(
+        _ target: FetchTarget, of partition: Partition?, _ refusal: Refusal
+    ) {
+        var data = FetchResponse.PartitionData()
+        data.partitionIndex = target.partition
+        data.errorCode = refusal.code.rawValue
+        data.highWatermark = -1
+        data.abortedTransactions = nil
+        data.records = .bytes(.empty)
+        // A consumer keeps asking for a topic that was deleted, beside others: that is no news.
+        if partition != nil || !refusal.isOfUnknownTopic { hasError = true }
+        targets.append(target)
+        targets[targets.count - 1].isSettled = false
+        self.data.append(data)
+        sources.append(partition)
+    }
+}
+
+extension PartitionSlice {
+    fileprivate func prefix(_ count: Int) -> PartitionSlice {
+        PartitionSlice(slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted)
+    }
+}
+
+extension Refusal {
+    fileprivate var isOfUnknownTopic: Bool {
+        code == .unknownTopicOrPartition || code == .unknownTopicId
+    }
+}

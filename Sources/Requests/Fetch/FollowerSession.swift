@@ -1,0 +1,366 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import Synchronization
+
+/// What a leader remembers of one follower's fetches (KIP-227), so that a fetch costs what has changed and
+/// not what there is.
+///
+/// States: *idle* between an answer and the next request; *waiting* with a request, which is held until there
+/// are records, an error, or its time is up; *ended*. A partition in it is *open* or *quiet*. All that is open
+/// is read for each request. One that is quiet has nothing to tell: the follower is in sync, has every record,
+/// and knows that it is committed. It opens when the partition wakes it or the follower names it.
+///
+/// The session stays parked with its partitions from request to request. It belongs to one connection.
+///
+/// Invariant: it is parked with every quiet partition. Leaders change on another thread, so one and the same
+/// reading says where it parks and what becomes quiet.
+///
+/// `@unchecked Sendable`: used on its connection's loop only, but for `wake`; `woken` has a lock.
+final class FollowerSession: PartitionWaiter, @unchecked Sendable {
+    private struct Entry {
+        var target: FetchTarget
+        /// Where the session is parked.
+        var partition: Partition?
+        var isOpen = true
+    }
+    private struct Held {
+        let call: Call<FetchResponse>
+        let reading: FetchReading
+        /// Has every partition in its answer.
+        let isFull: Bool
+        var timer: TimerToken?
+    }
+    private struct Woken {
+        var places: Set<Int> = []
+        /// A request is held, and nobody is on the way to look.
+        var mustTell = false
+    }
+
+    let id: Int32
+    let connection: any Connection
+    private let context: FollowerSessions
+    /// What the next request must carry.
+    private var nextEpoch: Int32 = 1
+    private var entries: [Int: Entry] = [:]
+    private var places: [FetchTarget.Identity: Int] = [:]
+    private var lastPlace = 0
+    /// In the order in which they are read: under a limit of bytes each gets its turn.
+    private var open: [Int] = []
+    private var held: Held?
+    private let woken = Mutex(Woken())
+
+    init(id: Int32, _ connection: any Connection, context: FollowerSessions) {
+        self.id = id
+        self.connection = connection
+        self.context = context
+    }
+
+    // MARK: Requests
+
+    /// Takes the session's next request.
+    ///
+    /// - Parameter isFirst: the request names all partitions, and its answer has all of them.
+    func take(
+        _ request: FetchRequest, from follower: FetchingFollower, _ call: Call<FetchResponse>,
+        isFirst: Bool
+    ) {
+        if !isFirst {
+            guard request.sessionEpoch == nextEpoch else {
+                return call.answer(FetchResponse(.invalidFetchSessionEpoch))
+            }
+            nextEpoch = nextEpoch == .max ? 1 : nextEpoch + 1
+        }
+        // The follower has something to say that does not wait for records.
+        finish()
+        update(request)
+        let reading = FetchReading(
+            plan: FetchPlan(session: id, isIncremental: !isFirst, targets: []),
+            version: call.version, view: context.view,
+            maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
+            minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
+            connection: connection.id, checks: context.checks)
+        held = Held(call: call, reading: reading, isFull: isFirst)
+        openWoken()
+        look(isNews: true, isLast: request.maxWaitMs <= 0 || context.longPolls.haveEnded)
+        if held != nil { hold(call, for: Int64(request.maxWaitMs)) }
+    }
+
+    /// What it names is open, and comes after the others.
+    private func update(_ request: FetchRequest) {
+        var moved: Set<Int> = []
+        for target in request.forgotten {
+            guard let place = places.removeValue(forKey: target.identity) else { continue }
+            entries.removeValue(forKey: place)?.partition?.unpark(self)
+            moved.insert(place)
+        }
+        var named: [Int] = []
+        for target in FetchTarget.distinct(request.named) {
+            let place = places[target.identity] ?? lastPlace + 1
+            lastPlace = max(lastPlace, place)
+            places[target.identity] = place
+            // The new target does not say what was told last, so the high watermark is told again.
+            entries[place, default: Entry(target: target)].target = target
+            entries[place]?.isOpen = true
+            moved.insert(place)
+            named.append(place)
+        }
+        if !moved.isEmpty { open.removeAll { moved.contains($0) } }
+        open += named
+    }
+
+    var partitionCount: Int { entries.count }
+
+    // MARK: Waiting
+
+    private func hold(_ call: Call<FetchResponse>, for milliseconds: Int64) {
+        let loop = connection.loop
+        held?.timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
+            held?.timer = nil
+            finish()
+        }
+        // No other request will come.
+        connection.whenEnding(call.slot, .longPoll) { [self] in context.end(self) }
+        awaitNews()
+    }
+
+    /// Has the next partition that wakes it tell the loop. What woke it since it was read told nobody.
+    private func awaitNews() {
+        let hasNews = woken.withLock { woken in
+            woken.mustTell = woken.places.isEmpty
+            return !woken.mustTell
+        }
+        if hasNews || context.longPolls.haveEnded {
+            connection.loop.execute { [self] in lookAtWoken() }
+        }
+    }
+
+    /// Answers what is held, with what there is.
+    private func finish() {
+        if held == nil { return }
+        openWoken()
+        look(isNews: false, isLast: true)
+    }
+
+    func wake(at place: Int) {
+        let mustTell = woken.withLock { woken in
+            woken.places.insert(place)
+            defer { woken.mustTell = false }
+            return woken.mustTell
+        }
+        if mustTell { connection.loop.execute { [self] in lookAtWoken() } }
+    }
+
+    private func lookAtWoken() {
+        openWoken()
+        if held == nil { return }
+        look(isNews: false, isLast: context.longPolls.haveEnded)
+        if held != nil { awaitNews() }
+    }
+
+    private func openWoken() {
+        let places = woken.withLock { woken in
+            defer { woken = Woken() }
+            return woken.places.sorted()
+        }
+        for place in places where entries[place]?.isOpen == false {
+            entries[place]?.isOpen = true
+            open.append(place)
+        }
+    }
+
+    // MARK: Answers
+
+    /// Reads all that is open, and answers if that is enough.
+    ///
+    /// - Parameters:
+    ///   - isNews: false where the same request is read again.
+    ///   - isLast: whatever there is, is enough.
+    private func look(isNews: Bool, isLast: Bool) {
+        guard let held else { return }
+        let places = open
+        let reading = held.reading.reading(places.compactMap { entries[$0]?.target })
+        var outcome = reading.read(isNews: isNews)
+        park(at: places, outcome.sources)
+        let isEnough =
+            isLast || outcome.isCutShort || outcome.byteCount >= reading.minBytes
+            || outcome.data.contains { $0.errorCode != 0 }
+        if isEnough {
+            answer(held, places, &outcome, reading.plan)
+        } else if !held.isFull {
+            keepOpen(places, outcome) { outcome.isNews(at: $0) || !outcome.targets[$0].isSettled }
+        }
+    }
+
+    /// Waits with partitions that are new. They count as woken: what came since they were read told nobody.
+    private func park(at places: [Int], _ sources: [Partition?]) {
+        for (place, source) in zip(places, sources) where entries[place]?.partition !== source {
+            entries[place]?.partition?.unpark(self)
+            source?.park(self, at: place, forEnd: true)
+            entries[place]?.partition = source
+            if source != nil { wake(at: place) }
+        }
+    }
+
+    private func answer(
+        _ held: Held, _ places: [Int], _ outcome: inout FetchOutcome, _ plan: FetchPlan
+    ) {
+        self.held = nil
+        if let timer = held.timer { connection.loop.cancel(timer) }
+        let response = outcome.response(to: plan, for: connection, suspect: context.suspect)
+        for (place, target) in zip(places, outcome.targets) { entries[place]?.target = target }
+        keepOpen(places, outcome) { !outcome.targets[$0].isSettled }
+        held.call.answer(response, knowing: context.view)
+    }
+
+    /// Those that had records come after the others.
+    private func keepOpen(
+        _ places: [Int], _ outcome: FetchOutcome, where isOpen: (Int) -> Bool
+    ) {
+        var (first, last): ([Int], [Int]) = ([], [])
+        for (index, place) in places.enumerated() {
+            if !isOpen(index) {
+                entries[place]?.isOpen = false
+            } else if outcome.byteCount(at: index) > 0 {
+                last.append(place)
+            } else {
+                first.append(place)
+            }
+        }
+        open = first + last
+    }
+
+    /// Answers what is held, and waits with no partition any more. On the loop.
+    func end() {
+        finish()
+        for entry in entries.values { entry.partition?.unpark(self) }
+        (entries, places, open, held) = ([:], [:], [], nil)
+    }
+}
+
+/// The followers' sessions of a broker. Callable from any thread.
+final class FollowerSessions: Sendable {
+    private struct Kept {
+        let session: FollowerSession
+        var lastUsed: MonotonicTime
+        var partitionCount = 0
+    }
+    /// A follower asks at least every half second, so one that is silent for so long is gone.
+    private static let patience: Int64 = 120_000
+    /// Partitions in one.
+    private static let partitionLimit = 100_000
+
+    let view: CurrentView
+    let longPolls: LongPolls
+    let maxBytes: Int
+    let checks: ReadChecks?
+    let suspect: @Sendable (Partition, Offset) -> Void
+    private let world: World
+    private let limit: Int
+    private let sessions = Mutex<[Int32: Kept]>([:])
+
+    /// - Parameter limit: `max.incremental.fetch.session.cache.slots`
+    init(
+        view: CurrentView, longPolls: LongPolls, world: World, limit: Int, maxBytes: Int,
+        checks: ReadChecks? = nil, suspect: @escaping @Sendable (Partition, Offset) -> Void
+    ) {
+        self.view = view
+        self.longPolls = longPolls
+        self.world = world
+        self.limit = limit
+        self.maxBytes = maxBytes
+        self.checks = checks
+        self.suspect = suspect
+    }
+
+    /// Answers a follower's request in its session, or begins one for it. Returns false, and does nothing,
+    /// for a request without a session, and where there is no room for another.
+    func take(
+        _ request: FetchRequest, from follower: FetchingFollower, _ call: Call<FetchResponse>
+    ) -> Bool {
+        let isFirst = request.sessionEpoch == 0
+        if request.sessionEpoch <= 0, let old = remove(request.sessionId) { endOnLoop(old) }
+        if request.sessionEpoch < 0 { return false }
+        let found = isFirst ? begin(call.connection) : find(request.sessionId, call.connection)
+        guard let found else { return false }
+        if request.topics.reduce(found.partitionCount, { $0 + $1.partitions.count })
+            > Self.partitionLimit
+        {
+            end(found)
+            return false
+        }
+        let before = found.partitionCount
+        found.take(request, from: follower, call, isFirst: isFirst)
+        if found.partitionCount != before {
+            makeRoom(for: found, limit: call.rules.maximumElements)
+        }
+        return true
+    }
+
+    /// Ends the sessions that were silent longest, until all together have at most `limit` partitions.
+    private func makeRoom(for session: FollowerSession, limit: Int) {
+        let gone = sessions.withLock { sessions -> [FollowerSession] in
+            sessions[session.id]?.partitionCount = session.partitionCount
+            var total = sessions.values.reduce(0) { $0 + $1.partitionCount }
+            if total <= limit { return [] }
+            var gone: [FollowerSession] = []
+            let byAge = sessions.sorted {
+                ($0.value.lastUsed, $0.key) < ($1.value.lastUsed, $1.key)
+            }
+            for (id, kept) in byAge where total > limit {
+                total -= kept.partitionCount
+                sessions[id] = nil
+                gone.append(kept.session)
+            }
+            return gone
+        }
+        for session in gone { endOnLoop(session) }
+    }
+
+    private func begin(_ connection: any Connection) -> FollowerSession? {
+        let now = world.clock.monotonic()
+        let id = FetchPlan.newSession(world.random)
+        let (session, gone) = sessions.withLock {
+            sessions -> (FollowerSession?, [FollowerSession])
+            in
+            let silent = sessions.filter {
+                $0.value.lastUsed.adding(milliseconds: Self.patience) < now
+            }
+            for id in silent.keys { sessions[id] = nil }
+            let gone = silent.sorted { $0.key < $1.key }.map(\.value.session)
+            if sessions.count >= limit || sessions[id] != nil { return (nil, gone) }
+            let session = FollowerSession(id: id, connection, context: self)
+            sessions[id] = Kept(session: session, lastUsed: now)
+            return (session, gone)
+        }
+        for session in gone { endOnLoop(session) }
+        return session
+    }
+
+    /// A session goes no further than its connection.
+    private func find(_ id: Int32, _ connection: any Connection) -> FollowerSession? {
+        let now = world.clock.monotonic()
+        return sessions.withLock { sessions in
+            guard let session = sessions[id]?.session, session.connection === connection else {
+                return nil
+            }
+            sessions[id]?.lastUsed = now
+            return session
+        }
+    }
+
+    private func remove(_ id: Int32) -> FollowerSession? {
+        sessions.withLock { $0.removeValue(forKey: id)?.session }
+    }
+
+    /// On the session's loop.
+    func end(_ session: FollowerSession) {
+        _ = remove(session.id)
+        session.end()
+    }
+
+    private func endOnLoop(_ session: FollowerSession) {
+        session.connection.loop.execute { session.end() }
+    }
+}

@@ -1,0 +1,169 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import LogCore
+internal import Synchronization
+
+/// A fetch that waits for more bytes, or for its time to run out.
+///
+/// States: *waiting* (parked with every partition that is there, a timer set) and *done* (answered,
+/// or its connection is gone; parked nowhere). Inputs: `wake` from any thread when a partition's high
+/// watermark moved; the deadline; the end of what the client sends. Effect: the answer, once. All
+/// steps but `wake` run on the connection's loop, so only `woken` is shared.
+///
+/// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline.
+///
+/// An append costs a look at its own partition. All that the fetch names are read again only when
+/// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
+/// to every 20 ms: else a thousand of them would multiply the cost of each append.
+///
+/// `@unchecked Sendable`: `sources`, `byteCount`, the flags, `looks` and `timer` are touched on the loop alone;
+/// `woken` has a lock; the rest never changes.
+final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
+    /// A partition that is there.
+    private struct Source {
+        let partition: Partition
+        /// Where the fetch names it.
+        let target: Int
+        let wasLeading: Bool
+        /// What there was to read last.
+        var byteCount: Int
+    }
+
+    /// How long past its deadline a fetch waits for a check.
+    private static let overtimeMilliseconds: Int64 = 2000
+
+    private let call: Call<FetchResponse>
+    private let reading: FetchReading
+    private let sessions: FetchSessions
+    private let longPolls: LongPolls
+    private var loop: any EventLoop { call.connection.loop }
+
+    private var sources: [Source]
+    /// Of all sources.
+    private var byteCount: Int
+    private var timer: TimerToken?
+    private var isDone = false
+    /// The last reading withheld records for a check.
+    private var isChecking: Bool
+    private var isOverdue = false
+    /// How often it was woken though it had records already.
+    private var looks: Int64 = 0
+    /// Places among `sources` whose high watermark moved.
+    private let woken = Mutex<Set<Int>>([])
+
+    /// - Parameter outcome: what the fetch has found so far, which is not enough.
+    init(
+        _ call: Call<FetchResponse>, _ reading: FetchReading, after outcome: FetchOutcome,
+        sessions: FetchSessions, longPolls: LongPolls
+    ) {
+        self.call = call
+        self.reading = reading
+        self.sessions = sessions
+        self.longPolls = longPolls
+        sources = outcome.sources.enumerated().compactMap { target, partition in
+            partition.map {
+                Source(
+                    partition: $0, target: target, wasLeading: $0.isLeading,
+                    byteCount: outcome.byteCount(at: target))
+            }
+        }
+        byteCount = outcome.byteCount
+        isChecking = outcome.isChecking
+    }
+
+    /// Waits until woken with enough, or until `deadline`. On the loop.
+    func park(until deadline: MonotonicTime) {
+        for (place, source) in sources.enumerated() {
+            source.partition.park(self, at: place, forEnd: reading.follower != nil)
+        }
+        timer = loop.schedule(at: deadline) { [self] in passDeadline() }
+        call.connection.whenEnding(call.slot, .longPoll) { [self] in finish(isLast: true) }
+        // An append between the first reading and the parking woke nobody.
+        look(at: Array(sources.indices))
+    }
+
+    private func passDeadline() {
+        (isOverdue, timer) = (true, nil)
+        finish(isLast: false)
+        if isDone { return }
+        let end = loop.now.adding(milliseconds: Self.overtimeMilliseconds)
+        timer = loop.schedule(at: end) { [self] in finish(isLast: true) }
+    }
+
+    /// There may be more to read at `place`. From any thread; many calls before the loop comes
+    /// around are one.
+    func wake(at place: Int) {
+        let isFirst = woken.withLock { places in
+            defer { places.insert(place) }
+            return places.isEmpty
+        }
+        if !isFirst { return }
+        loop.execute { [self] in
+            if byteCount > 0 { looks += 1 }
+            let pause = min(looks / 4, 20)
+            if pause == 0 { return lookAtWoken() }
+            _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in lookAtWoken() }
+        }
+    }
+
+    private func lookAtWoken() {
+        let places = woken.withLock { places in
+            defer { places = [] }
+            return places
+        }
+        look(at: places.sorted())
+    }
+
+    private func look(at places: [Int]) {
+        if isDone { return }
+        if longPolls.haveEnded || isChecking || mayHaveEnough(at: places) { finish(isLast: false) }
+    }
+
+    /// Whether reading everything again is worth it, after something changed at `places`.
+    private func mayHaveEnough(at places: [Int]) -> Bool {
+        if places.count == reading.plan.targets.count { return true }
+        for place in places {
+            let source = sources[place]
+            if source.wasLeading, !source.partition.isLeading { return true }
+            do throws(Refusal) {
+                let slice = try reading.read(
+                    reading.plan.targets[source.target], of: source.partition,
+                    room: reading.maxBytes, minOneBatch: true
+                ).slice
+                if slice.isTruncatedByLimit { return true }
+                byteCount += slice.count - source.byteCount
+                sources[place].byteCount = slice.count
+            } catch {
+                return true
+            }
+        }
+        return byteCount >= reading.minBytes
+    }
+
+    /// Reads everything again, and answers if there is enough, or nothing more to wait for.
+    private func finish(isLast: Bool) {
+        if isDone { return }
+        if !call.connection.isClosed {
+            var outcome = reading.read()
+            let isDue = outcome.isEnough || isOverdue && !outcome.isChecking
+            guard isDue || isLast || longPolls.haveEnded else { return note(outcome) }
+            call.answer(
+                sessions.conclude(reading.plan, &outcome, for: call.connection),
+                knowing: reading.view)
+        }
+        isDone = true
+        for source in sources { source.partition.unpark(self) }
+        if let timer { loop.cancel(timer) }
+        timer = nil
+    }
+
+    private func note(_ outcome: FetchOutcome) {
+        byteCount = outcome.byteCount
+        isChecking = outcome.isChecking
+        for place in sources.indices {
+            sources[place].byteCount = outcome.byteCount(at: sources[place].target)
+        }
+    }
+}

@@ -1,0 +1,198 @@
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+package import ApusWireProtocol
+internal import LogCore
+internal import Synchronization
+
+/// Fetch, versions 4 to 18.
+///
+/// - Long poll. It is answered
+///   - when `minBytes` are there,
+///   - when records end where a segment or a limit does, so that waiting brings no more,
+///   - when there is an error, unless all that is wrong is that some partitions are unknown,
+///   - after `maxWaitMs`, when the client sends no more, or when the broker stops.
+/// - Incremental sessions (KIP-227), leader epoch fencing (KIP-320), topics by id from 13
+///   (KIP-516).
+/// - Records leave as pieces of segment files. The first partition with data
+///   gives at least one whole batch, whatever the limits say (KIP-74); later ones give none where
+///   their first does not fit. After a whole batch may come a part of one.
+/// - A partition that is named again is read once, from where it was named last. A topic may come
+///   again with other partitions: Java consumers and Kafka's followers ask so.
+/// - Consumers read up to the high watermark; with `isolation_level` 1 up to the last stable offset,
+///   and are told which transactions were aborted (KIP-98). `minBytes` counts what they may read.
+/// - Followers read up to the log's end. From where they ask says what they have, and they are told where
+///   their log is another one (KIP-101, KIP-595).
+/// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
+///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
+/// - A consumer that is over its quota is answered at once, without records.
+/// - Records that come from the disk are checked before they are sent, and so are those that a reader was
+///   last sent when it goes back or out of range (`ReadChecks`). Damaged records are never sent.
+struct FetchHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 4...18
+    static let endsWithConnection = true
+    /// A follower's first request names all that it follows, and must not wait for what clients ask.
+    static let elementsOnLoop = 20_000
+
+    let view: CurrentView
+    let sessions: FetchSessions
+    let followers: FollowerSessions
+    let longPolls: LongPolls
+    let world: World
+    /// `fetch.max.bytes`: no answer carries more, the first batch excepted.
+    let maxBytes: Int
+    var checks: ReadChecks?
+
+    static func isMetered(_ request: FetchRequest, version _: Int16) -> Bool {
+        request.follower == nil
+    }
+
+    func handle(_ request: FetchRequest, _ call: Call<FetchResponse>) {
+        // A session would keep such names.
+        if request.sessionEpoch >= 0,
+            request.topics.contains(where: { $0.topic.utf8.count > TopicName.maximumLength })
+        {
+            return call.answer(FetchResponse(.invalidTopicException))
+        }
+        if let follower = request.follower {
+            let loop = call.connection.loop
+            // Its session is of the loop.
+            if !loop.isCurrent { return loop.execute { [self] in handle(request, call) } }
+            if followers.take(request, from: follower, call) { return }
+        }
+        let plan: FetchPlan
+        do throws(Refusal) {
+            plan = try sessions.begin(request, world: world)
+        } catch {
+            return call.answer(FetchResponse(error.code))
+        }
+
+        let allowance = call.usage?.fetchAllowance ?? .max
+        let mostBytes = max(min(Int(request.maxBytes), maxBytes, allowance), 0)
+        let reading = FetchReading(
+            plan: plan, version: call.version, view: view, maxBytes: mostBytes,
+            // No answer would ever hold more than `mostBytes`.
+            minBytes: min(Int(request.minBytes), mostBytes),
+            isolation: Isolation(level: request.isolationLevel), follower: request.follower,
+            connection: call.connection.id, checks: checks, rack: request.rackId,
+            isThrottled: allowance == 0)
+        var outcome = reading.read(isNews: true)
+        if outcome.isEnough || request.maxWaitMs <= 0 && !outcome.isChecking {
+            return call.answer(
+                sessions.conclude(plan, &outcome, for: call.connection), knowing: view)
+        }
+        let parked = ParkedFetch(
+            call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
+        let loop = call.connection.loop
+        loop.enter {
+            parked.park(until: loop.now.adding(milliseconds: Int64(max(request.maxWaitMs, 0))))
+        }
+    }
+}
+
+extension FetchOutcome {
+    /// The response, without what is no news where the plan is incremental. What it says is noted in
+    /// `targets`.
+    mutating func response(
+        to plan: FetchPlan, for client: any Connection, suspect: (Partition, Offset) -> Void
+    ) -> FetchResponse {
+        var response = FetchResponse()
+        response.sessionId = plan.session
+        for index in data.indices {
+            let data = data[index]
+            let target = targets[index]
+            let byteCount = byteCount(at: index)
+            if let source = sources[index] {
+                source.meter?.count(.fetches)
+                if data.errorCode != 0 { source.meter?.count(.failedFetches) }
+                if byteCount > 0 {
+                    source.noteSent(bytes: byteCount, toFollower: isForFollower)
+                    source.sent.note(
+                        SentPlaces.Sent(offset: target.fetchOffset, byteCount: byteCount),
+                        to: client.id)
+                } else if data.errorCode == ErrorCode.kafkaStorageError.rawValue {
+                    // A damaged header keeps the log from finding the records at all.
+                    suspect(source, target.fetchOffset)
+                }
+            }
+            let isNews = isNews(at: index)
+            targets[index].sentHighWatermark = Offset(data.highWatermark)
+            targets[index].sentLogStart = Offset(data.logStartOffset)
+            guard isNews || !plan.isIncremental else { continue }
+            if response.responses.last?.topic.exact != target.topic.exact
+                || response.responses.last?.topicId != target.topicID
+            {
+                var topic = FetchResponse.FetchableTopicResponse()
+                topic.topic = target.topic
+                topic.topicId = target.topicID
+                response.responses.append(topic)
+            }
+            response.responses[response.responses.count - 1].partitions.append(data)
+        }
+        return response
+    }
+
+    /// Whether a session's client has not heard that before.
+    func isNews(at index: Int) -> Bool {
+        let (data, target) = (data[index], targets[index])
+        return byteCount(at: index) > 0 || data.errorCode != 0 || data.preferredReadReplica >= 0
+            || data.divergingEpoch.epoch >= 0
+            || target.sentHighWatermark.rawValue != data.highWatermark
+            || target.sentLogStart.rawValue != data.logStartOffset
+    }
+}
+
+extension FetchResponse {
+    /// Refuses the whole request.
+    init(_ code: ErrorCode) {
+        self.init()
+        errorCode = code.rawValue
+    }
+}
+
+extension FetchPlan {
+    /// What a new session is called.
+    static func newSession(_ random: any RandomSource) -> Int32 {
+        Int32(truncatingIfNeeded: random.next() >> 33) | 1
+    }
+}
+
+extension FetchRequest {
+    /// The partitions that it names, and what it asks of them.
+    var named: [FetchTarget] {
+        topics.flatMap { topic in
+            topic.partitions.map { partition in
+                FetchTarget(
+                    topic: topic.topic, topicID: topic.topicId, partition: partition.partition,
+                    fetchOffset: Offset(partition.fetchOffset),
+                    maxBytes: Int(partition.partitionMaxBytes),
+                    currentLeaderEpoch: partition.currentLeaderEpoch,
+                    lastEpoch: LeaderEpoch(partition.lastFetchedEpoch),
+                    logStart: Offset(partition.logStartOffset))
+            }
+        }
+    }
+
+    /// Those that its session is to leave out from now on.
+    package var forgotten: [FetchTarget] {
+        forgottenTopicsData.flatMap { topic in
+            topic.partitions.map { partition in
+                FetchTarget(
+                    topic: topic.topic, topicID: topic.topicId, partition: partition,
+                    fetchOffset: .none, maxBytes: 0, currentLeaderEpoch: -1)
+            }
+        }
+    }
+
+    /// Which broker asks on its own behalf; nil for a consumer.
+    fileprivate var follower: FetchingFollower? {
+        // From version 15 on (KIP-903) the broker says in which life it is.
+        if replicaState.replicaId >= 0 {
+            return FetchingFollower(
+                id: BrokerID(replicaState.replicaId),
+                brokerEpoch: BrokerEpoch(replicaState.replicaEpoch))
+        }
+        return replicaId < 0 ? nil : FetchingFollower(id: BrokerID(replicaId), brokerEpoch: .none)
+    }
+}

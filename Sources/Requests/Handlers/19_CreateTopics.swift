@@ -1,0 +1,34 @@
+package import ApusCoordination
+package import ApusWireProtocol
+
+/// CreateTopics, versions 0 to 7: partitions and replication factor or explicit assignments,
+/// settings, and validate-only. Answered when the topics are in the metadata log and this broker
+/// serves them, so a client may produce at once; the request's timeout never comes to bear.
+struct CreateTopicsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...7
+
+    let controller: any ControllerAccess
+
+    func handle(_ request: CreateTopicsRequest, _ call: Call<CreateTopicsResponse>) {
+        controller.forward(request, call)
+    }
+}
+
+extension CreateTopicsRequest: ControllerRequest {
+    package static var firstThrottledVersion: Int16? { 6 }
+    package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
+
+    /// Only a broker may create the topics of coordinators.
+    package func decide(
+        _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
+    ) -> Decision<CreateTopicsResponse> {
+        machine.createTopics(
+            self, context, isOfBroker: !origin.isClient, forwarding: origin.forwarding)
+    }
+
+    package func refused(_ refusal: Refusal) -> CreateTopicsResponse {
+        var response = CreateTopicsResponse()
+        response.topics = refusal.each(of: topics) { $0.name = $1.name }
+        return response
+    }
+}

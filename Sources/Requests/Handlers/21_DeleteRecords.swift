@@ -1,0 +1,101 @@
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+
+/// DeleteRecords, versions 0 to 2: raises the log start offset; -1 means up to the high watermark.
+///
+/// Topics that are only compacted keep theirs. Segments that lie wholly below are removed by the
+/// housekeeping. The answer waits until the replicas that live have deleted the records, too, or
+/// `timeoutMs` is over. Where the leader changes meanwhile, the client is to ask the next one. A partition
+/// that is named again is passed over.
+struct DeleteRecordsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+
+    let view: CurrentView
+
+    func handle(_ request: DeleteRecordsRequest, _ call: Call<DeleteRecordsResponse>) {
+        let cluster = view.now
+        var response = DeleteRecordsResponse()
+        var named = NamedOnce<TopicPartition>()
+        var waits: [Wait] = []
+        for topic in request.topics {
+            var answer = DeleteRecordsResponse.DeleteRecordsTopicResult()
+            answer.name = topic.name
+            for asked in topic.partitions where named.insert(topic.name, asked.partitionIndex) {
+                var part = DeleteRecordsResponse.DeleteRecordsPartitionResult()
+                part.partitionIndex = asked.partitionIndex
+                part.lowWatermark = -1
+                do throws(Refusal) {
+                    if InternalTopics.contains(topic.name) {
+                        throw Refusal(
+                            .invalidTopicException, "\(topic.name) is an internal topic")
+                    }
+                    let partition = try cluster.partition(topic.name, asked.partitionIndex)
+                    guard partition.configuration.deletes else {
+                        throw Refusal(
+                            .policyViolation,
+                            "cleanup.policy of \(topic.name) is compact: records are "
+                                + "removed only by compaction")
+                    }
+                    guard asked.offset >= -1 else {
+                        throw Refusal(.offsetOutOfRange, "cannot delete up to \(asked.offset)")
+                    }
+                    let epoch = partition.leaderEpoch
+                    let start = try partition.deleteRecords(before: Offset(asked.offset))
+                    part.lowWatermark = start.rawValue
+                    waits.append(
+                        Wait(
+                            topic: response.topics.count, part: answer.partitions.count,
+                            partition: partition, epoch: epoch, start: start))
+                } catch {
+                    part.errorCode = error.code.rawValue
+                }
+                answer.partitions.append(part)
+            }
+            response.topics.append(answer)
+        }
+        let loop = call.connection.loop
+        let deadline = loop.now.adding(milliseconds: max(Int64(request.timeoutMs), 0))
+        loop.enter { [response, waits] in conclude(response, waits, until: deadline, call) }
+    }
+
+    /// A partition whose replicas are to delete records.
+    private struct Wait: Sendable {
+        /// Its place in the response.
+        let topic: Int
+        let part: Int
+        let partition: Partition
+        let epoch: LeaderEpoch
+        let start: Offset
+    }
+
+    /// Between two looks at the replicas, in milliseconds. They tell with each fetch.
+    private static let pause: Int64 = 20
+
+    private func conclude(
+        _ response: DeleteRecordsResponse, _ waits: [Wait], until deadline: MonotonicTime,
+        _ call: Call<DeleteRecordsResponse>
+    ) {
+        let loop = call.connection.loop
+        let isLast = loop.now >= deadline || call.connection.isClosed
+        var (response, open) = (response, [Wait]())
+        for wait in waits {
+            do throws(Refusal) {
+                if try wait.partition.isDeletedEverywhere(before: wait.start, in: wait.epoch) {
+                    continue
+                }
+                if isLast { throw Refusal(.requestTimedOut, "replicas still have the records") }
+                open.append(wait)
+            } catch {
+                response.topics[wait.topic].partitions[wait.part].errorCode = error.code.rawValue
+            }
+        }
+        if open.isEmpty { return call.answer(response) }
+        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.pause)) { [response, open] in
+            conclude(response, open, until: deadline, call)
+        }
+    }
+}

@@ -1,0 +1,52 @@
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import LogCore
+
+/// OffsetForLeaderEpoch, versions 2 to 4 (KIP-101, KIP-320): where a leader epoch ended, so that a
+/// client or follower can tell whether what it holds is still in the log. A partition that is named
+/// again is passed over.
+struct OffsetForLeaderEpochHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 2...4
+
+    let view: CurrentView
+
+    func handle(
+        _ request: OffsetForLeaderEpochRequest, _ call: Call<OffsetForLeaderEpochResponse>
+    ) {
+        let cluster = view.now
+        var response = OffsetForLeaderEpochResponse()
+        var named = NamedOnce<TopicPartition>()
+        for topic in request.topics {
+            var answer = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
+            answer.topic = topic.topic
+            for asked in topic.partitions where named.insert(topic.topic, asked.partition) {
+                var part = OffsetForLeaderEpochResponse.EpochEndOffset()
+                part.partition = asked.partition
+                do throws(Refusal) {
+                    let partition = try cluster.partition(topic.topic, asked.partition)
+                    try partition.check(currentLeaderEpoch: asked.currentLeaderEpoch)
+                    if let end = try partition.end(of: LeaderEpoch(asked.leaderEpoch)) {
+                        part.leaderEpoch = end.epoch.rawValue
+                        part.endOffset = end.endOffset.rawValue
+                    }
+                } catch {
+                    part.errorCode = error.code.rawValue
+                }
+                answer.partitions.append(part)
+            }
+            response.topics.append(answer)
+        }
+        call.answer(response)
+    }
+}
+
+extension Partition {
+    fileprivate func end(of epoch: LeaderEpoch) throws(Refusal) -> EpochEnd? {
+        do throws(LogError) {
+            return try leaderLog.endOffset(forEpoch: epoch)
+        } catch {
+            throw Refusal(error)
+        }
+    }
+}

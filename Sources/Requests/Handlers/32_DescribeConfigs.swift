@@ -1,0 +1,132 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+
+/// DescribeConfigs, versions 1 to 4: settings, each with where its value comes from.
+///
+/// - Of topics, of this broker, of all brokers (a broker with an empty name), and of single groups
+///   (KIP-848), also of groups that do not exist.
+/// - There are neither loggers nor subscriptions to client metrics: they are described as without
+///   settings. Other types of resources are refused with INVALID_REQUEST.
+/// - A resource that is named again is passed over. A request for more than a million resources and
+///   settings, or than `memory.max` has room for, closes its connection.
+struct DescribeConfigsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 1...4
+    /// Each resource has dozens of settings.
+    static let elementsOnLoop = 20
+
+    let view: CurrentView
+    let broker: BrokerConfiguration
+    /// How many resources and settings one answer may hold. A setting takes about 300 bytes, and the
+    /// name of a group that does not exist is short.
+    var entryLimit = 1_000_000
+
+    /// What a request names a resource by.
+    private struct ResourceKey: Hashable {
+        let type: Int8
+        let name: ExactString
+    }
+
+    func handle(_ request: DescribeConfigsRequest, _ call: Call<DescribeConfigsResponse>) {
+        let image = view.now.image
+        var response = DescribeConfigsResponse()
+        var named = NamedOnce<ResourceKey>()
+        var entryCount = 0
+        let entryLimit = min(entryLimit, call.rules.maximumMemory / 128)
+        let settings = image.settings(of: broker)
+        for resource in request.resources
+        where named.insert(.init(type: resource.resourceType, name: resource.resourceName.exact)) {
+            var result = DescribeConfigsResponse.DescribeConfigsResult()
+            result.resourceType = resource.resourceType
+            result.resourceName = resource.resourceName
+            do throws(Refusal) {
+                // None named, as null, stands for all.
+                let wanted = (resource.configurationKeys ?? []).exactSet
+                result.configs = try entries(of: resource, in: image, settings)
+                    .filter { wanted.isEmpty || wanted.contains($0.name) }
+                    .map { $0.described(for: request) }
+            } catch {
+                result.errorCode = error.code.rawValue
+                result.errorMessage = error.message
+            }
+            response.results.append(result)
+            entryCount += 1 + result.configs.count
+            if entryCount > entryLimit {
+                return call.close(
+                    "it asked for more than \(entryLimit) resources and settings at once")
+            }
+        }
+        call.answer(response)
+    }
+
+    private func entries(
+        of resource: DescribeConfigsRequest.DescribeConfigsResource, in image: MetadataImage,
+        _ settings: BrokerConfiguration
+    ) throws(Refusal) -> [ConfigurationEntry] {
+        let name = resource.resourceName
+        switch ConfigResourceType(rawValue: resource.resourceType) {
+        case .topic:
+            if let problem = TopicName.problem(with: name) {
+                throw Refusal(.invalidTopicException, problem)
+            }
+            guard image.topic(named: name) != nil else {
+                throw Refusal(.unknownTopicOrPartition, "there is no topic '\(name)'")
+            }
+            let own = image.configuration(of: ConfigResource(.topic, name)).dictionary
+            return TopicConfiguration.entries(overrides: own, broker: settings)
+        case .broker where name.isEmpty:
+            return settings.clusterDefaultEntries
+        case .broker:
+            try requireThisBroker(name)
+            return settings.entries
+        case .brokerLogger:
+            try requireThisBroker(name)
+            return []
+        case .clientMetrics:
+            if name.isEmpty { throw Refusal(.invalidRequest, "a subscription's name is expected") }
+            return []
+        case .group:
+            if name.isEmpty { throw Refusal(.invalidRequest, "a group's id is expected") }
+            let own = image.configuration(of: ConfigResource(.group, name)).dictionary
+            return GroupConfiguration.entries(own: own, broker: settings)
+        case nil:
+            throw Refusal(
+                .invalidRequest, "unknown resource type \(resource.resourceType)")
+        }
+    }
+
+    private func requireThisBroker(_ name: String) throws(Refusal) {
+        guard name == "\(broker.nodeID)" else {
+            throw Refusal(
+                .invalidRequest, "this is broker \(broker.nodeID), it cannot describe '\(name)'")
+        }
+    }
+}
+
+extension ConfigurationEntry {
+    fileprivate func described(
+        for request: DescribeConfigsRequest
+    ) -> DescribeConfigsResponse.DescribeConfigsResourceResult {
+        var result = DescribeConfigsResponse.DescribeConfigsResourceResult()
+        result.name = name
+        result.value = value
+        result.readOnly = isReadOnly
+        result.isDefault = source == .defaultValue
+        result.configSource = source.rawValue
+        result.isSensitive = isSensitive
+        result.configType = kind.rawValue
+        if request.includeDocumentation { result.documentation = documentation }
+        if request.includeSynonyms {
+            result.synonyms = synonyms.map { known in
+                var synonym = DescribeConfigsResponse.DescribeConfigsSynonym()
+                synonym.name = known.name
+                synonym.value = known.value
+                synonym.source = known.source.rawValue
+                return synonym
+            }
+        }
+        return result
+    }
+}

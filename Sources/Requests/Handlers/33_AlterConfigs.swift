@@ -1,0 +1,31 @@
+package import ApusCoordination
+package import ApusWireProtocol
+
+/// AlterConfigs, versions 0 to 2: replaces all settings of a resource at once. Superseded by
+/// IncrementalAlterConfigs (KIP-339), still sent by older tools.
+struct AlterConfigsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+
+    let controller: any ControllerAccess
+
+    func handle(_ request: AlterConfigsRequest, _ call: Call<AlterConfigsResponse>) {
+        controller.forward(request, call)
+    }
+}
+
+extension AlterConfigsRequest: ControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
+    ) -> Decision<AlterConfigsResponse> {
+        machine.alterConfigs(self)
+    }
+
+    package func refused(_ refusal: Refusal) -> AlterConfigsResponse {
+        var response = AlterConfigsResponse()
+        response.responses = refusal.each(of: resources) { result, resource in
+            (result.resourceType, result.resourceName) =
+                (resource.resourceType, resource.resourceName)
+        }
+        return response
+    }
+}

@@ -1,0 +1,102 @@
+internal import ApusCoordination
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import LogCore
+
+/// DescribeLogDirs, versions 1 to 4: the log directories with their partitions and sizes, total
+/// and usable bytes of the disk from 4 on (KIP-827). An offline directory is listed with
+/// KAFKA_STORAGE_ERROR. A replica on its way to another directory is in both, in the new one as a future
+/// replica with its lag (KIP-113).
+struct DescribeLogDirsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 1...4
+
+    let view: CurrentView
+    let storage: Storage
+    let moves: ReplicaMoves
+
+    func handle(_ request: DescribeLogDirsRequest, _ call: Call<DescribeLogDirsResponse>) {
+        // Asking a file system for its size can block on a slow disk.
+        let accepted = storage.world.background.submit(to: .maintenance) { [self] in
+            call.answer(describe(request))
+        }
+        if !accepted {
+            call.close("the background queue is too full for DescribeLogDirs")
+        }
+    }
+
+    private func describe(_ request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+        var response = DescribeLogDirsResponse()
+        let asked = request.topics.map { topics in
+            Set(
+                topics.flatMap { topic in
+                    topic.partitions.map {
+                        TopicPartition(topic: topic.topic, partition: PartitionIndex($0))
+                    }
+                })
+        }
+        for place in storage.partitionPlaces(view.now.settings) {
+            let directory = storage.directories[place]
+            var result = DescribeLogDirsResponse.DescribeLogDirsResult()
+            result.logDir = directory.path
+            if directory.isOffline {
+                result.errorCode = ErrorCode.kafkaStorageError.rawValue
+                response.results.append(result)
+                continue
+            }
+            result.truncatedTails = directory.truncatedTails
+            let copies = moves.unfinished.filter { $0.directory === directory }.map(\.copy)
+            for log in directory.logs + copies
+            where log.topicPartition != MetadataLog.partition
+                && asked?.contains(log.topicPartition) != false
+            {
+                let isCopy = copies.contains { $0 === log }
+                guard let partition = describe(log, isCopy: isCopy) else { continue }
+                let name = log.topicPartition.topic
+                if result.topics.last?.name != name {
+                    var topic = DescribeLogDirsResponse.DescribeLogDirsTopic()
+                    topic.name = name
+                    result.topics.append(topic)
+                }
+                result.topics[result.topics.count - 1].partitions.append(partition)
+            }
+            do throws(FileError) {
+                let capacity = try storage.world.files.capacity(directory.path)
+                result.totalBytes = Int64(capacity.total)
+                result.usableBytes = Int64(capacity.free)
+            } catch {
+                storage.world.log(.warn, "\(error)")
+            }
+            response.results.append(result)
+        }
+        for path in storage.unusableDirectories {
+            var result = DescribeLogDirsResponse.DescribeLogDirsResult()
+            (result.logDir, result.errorCode) = (path, ErrorCode.kafkaStorageError.rawValue)
+            response.results.append(result)
+        }
+        return response
+    }
+
+    private func describe(
+        _ log: Log, isCopy: Bool
+    ) -> DescribeLogDirsResponse.DescribeLogDirsPartition? {
+        var partition = DescribeLogDirsResponse.DescribeLogDirsPartition()
+        partition.partitionIndex = log.topicPartition.partition.rawValue
+        partition.isFutureKey = isCopy
+        do throws(LogError) {
+            partition.partitionSize = Int64(try log.sizeInBytes)
+            if isCopy {
+                let whole = storage.directories.lazy.compactMap { $0.log(log.topicPartition) }.first
+                let end = try whole?.logEndOffset ?? .zero
+                partition.offsetLag = max(end.distance(from: try log.logEndOffset), 0)
+            }
+            return partition
+        } catch {
+            // It may have taken its place meanwhile.
+            if !isCopy {
+                storage.world.log(.warn, "cannot read the size of \(log.topicPartition): \(error)")
+            }
+            return nil
+        }
+    }
+}

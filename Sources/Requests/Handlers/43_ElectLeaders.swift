@@ -1,0 +1,36 @@
+package import ApusCoordination
+package import ApusWireProtocol
+
+/// ElectLeaders, versions 0 to 2 (KIP-183, KIP-460): partitions go back to their first replica; or one that
+/// has no leader is given to a replica out of sync, at the price of records. That is the live replica with the
+/// best log, unless the request names another (`namedLeaders`).
+struct ElectLeadersHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+
+    let controller: any ControllerAccess
+
+    func handle(_ request: ElectLeadersRequest, _ call: Call<ElectLeadersResponse>) {
+        controller.forward(request, call)
+    }
+}
+
+extension ElectLeadersRequest: ControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<ElectLeadersResponse> { machine.electLeaders(self) }
+
+    package func refused(_ refusal: Refusal) -> ElectLeadersResponse {
+        var response = ElectLeadersResponse()
+        response.errorCode = refusal.code.rawValue
+        // In version 0 only partitions have a code.
+        response.replicaElectionResults = (topicPartitions ?? []).map { topic in
+            var result = ElectLeadersResponse.ReplicaElectionResult()
+            result.topic = topic.topic
+            result.partitionResult = refusal.each(of: topic.partitions) { $0.partitionId = $1 }
+            return result
+        }
+        return response
+    }
+}
+
+extension ElectLeadersResponse.PartitionResult: CodedResult {}

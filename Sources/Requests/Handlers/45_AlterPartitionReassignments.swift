@@ -1,0 +1,33 @@
+package import ApusCoordination
+package import ApusWireProtocol
+
+/// AlterPartitionReassignments, versions 0 and 1 (KIP-455, KIP-860): partitions get other replicas, or what is
+/// under way is taken back. The answer says that it has begun; ListPartitionReassignments tells when it is done.
+struct AlterPartitionReassignmentsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+
+    let controller: any ControllerAccess
+
+    func handle(
+        _ request: AlterPartitionReassignmentsRequest,
+        _ call: Call<AlterPartitionReassignmentsResponse>
+    ) {
+        controller.forward(request, call)
+    }
+}
+
+extension AlterPartitionReassignmentsRequest: ControllerRequest {
+    package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
+
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterPartitionReassignmentsResponse> {
+        machine.alterPartitionReassignments(self)
+    }
+
+    package func refused(_ refusal: Refusal) -> AlterPartitionReassignmentsResponse {
+        var response = AlterPartitionReassignmentsResponse()
+        (response.errorCode, response.errorMessage) = (refusal.code.rawValue, refusal.message)
+        return response
+    }
+}

@@ -1,0 +1,33 @@
+package import ApusCoordination
+package import ApusWireProtocol
+
+/// ListPartitionReassignments, version 0 (KIP-455): which partitions have replicas that come or go. The controller
+/// answers, so that who has begun a reassignment sees it at once.
+struct ListPartitionReassignmentsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...0
+
+    let controller: any ControllerAccess
+
+    func handle(
+        _ request: ListPartitionReassignmentsRequest,
+        _ call: Call<ListPartitionReassignmentsResponse>
+    ) {
+        controller.forward(request, call)
+    }
+}
+
+extension ListPartitionReassignmentsRequest: ControllerRequest {
+    package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
+
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<ListPartitionReassignmentsResponse> {
+        machine.listPartitionReassignments(self)
+    }
+
+    package func refused(_ refusal: Refusal) -> ListPartitionReassignmentsResponse {
+        var response = ListPartitionReassignmentsResponse()
+        (response.errorCode, response.errorMessage) = (refusal.code.rawValue, refusal.message)
+        return response
+    }
+}

@@ -1,0 +1,56 @@
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import LogCore
+
+/// DescribeProducers, version 0 (KIP-664): the producers a partition remembers, and where the open
+/// transaction of each began, by which one that hangs is found. Every replica responds, not only the
+/// leader. A partition that is named again is passed over.
+struct DescribeProducersHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...0
+
+    let view: CurrentView
+
+    func handle(_ request: DescribeProducersRequest, _ call: Call<DescribeProducersResponse>) {
+        let cluster = view.now
+        var response = DescribeProducersResponse()
+        var named = NamedOnce<TopicPartition>()
+        for topic in request.topics {
+            var answer = DescribeProducersResponse.TopicResponse()
+            answer.name = topic.name
+            for index in topic.partitionIndexes where named.insert(topic.name, index) {
+                var part = DescribeProducersResponse.PartitionResponse()
+                part.partitionIndex = index
+                do throws(Refusal) {
+                    let partition = try cluster.replica(topic.name, index)
+                    part.activeProducers = try partition.rememberedProducers().map { known in
+                        var state = DescribeProducersResponse.ProducerState()
+                        state.producerId = known.id.rawValue
+                        state.producerEpoch = Int32(known.epoch.rawValue)
+                        state.lastSequence = known.lastSequence
+                        state.lastTimestamp = known.lastTimestamp.rawValue
+                        state.coordinatorEpoch = known.coordinatorEpoch
+                        state.currentTxnStartOffset = known.transactionStart.rawValue
+                        return state
+                    }
+                } catch {
+                    part.errorCode = error.code.rawValue
+                    part.errorMessage = error.message
+                }
+                answer.partitions.append(part)
+            }
+            response.topics.append(answer)
+        }
+        call.answer(response)
+    }
+}
+
+extension Partition {
+    fileprivate func rememberedProducers() throws(Refusal) -> [ProducerDescription] {
+        do throws(LogError) {
+            return try log.producerStates
+        } catch {
+            throw Refusal(error)
+        }
+    }
+}

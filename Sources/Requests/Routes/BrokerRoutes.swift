@@ -1,0 +1,146 @@
+package import ApusCoordination
+internal import ApusNetworking
+package import ApusPrimitives
+package import ApusReplication
+package import ApusSettings
+internal import ApusWireProtocol
+
+/// What is served on a broker's listeners.
+package enum BrokerRoutes {
+    /// The handlers, whose list is what ApiVersions announces: in one router for all loops, or in
+    /// one for each where requests are counted.
+    package static func routers(
+        _ configuration: BrokerConfiguration, view: CurrentView, controller: ControllerChannel,
+        quorum: QuorumDriver, peers: QuorumPeers,
+        coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
+        longPolls: LongPolls, damage: DamageWatch, moves: ReplicaMoves, meters: BrokerMeters?,
+        contentLimit: Int, rules: AnswerRules
+    ) -> [RequestRouter] {
+        let world = storage.world
+        let leader = QuorumLeader(
+            quorum: quorum, peers: peers, clusterID: storage.clusterID)
+        let producerIDs = ProducerIDs(
+            controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch)
+        let topicCreation = TopicCreation(
+            controller: controller, view: view,
+            coordinatorTopics: [configuration.offsetsTopic, configuration.transactionsTopic])
+        let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
+        let checks = ReadChecks(damage: damage, world: world)
+        let produce = ProduceHandler(
+            view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
+        let clientRoutes = [
+            Route(hot: produce, shortcut: ProduceShortcut(to: produce)),
+            Route(
+                hot: FetchHandler(
+                    view: view,
+                    sessions: FetchSessions(
+                        limit: configuration.fetchSessionSlots, suspect: suspect),
+                    followers: FollowerSessions(
+                        view: view, longPolls: longPolls, world: world,
+                        limit: configuration.fetchSessionSlots,
+                        maxBytes: configuration.fetchMaxBytes, checks: checks, suspect: suspect),
+                    longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
+                    checks: checks)),
+            Route(ListOffsetsHandler(view: view, background: world.background)),
+            Route(
+                MetadataHandler(
+                    view: view, topicCreation: topicCreation,
+                    allowsAutoCreation: configuration.autoCreateTopics)),
+            Route(
+                FindCoordinatorHandler(
+                    view: view, coordinators: coordinators, topicCreation: topicCreation)),
+            Route(CreateTopicsHandler(controller: controller)),
+            Route(DeleteTopicsHandler(controller: controller)),
+            Route(DeleteRecordsHandler(view: view)),
+            Route(OffsetForLeaderEpochHandler(view: view)),
+            Route(DescribeConfigsHandler(view: view, broker: configuration)),
+            Route(AlterConfigsHandler(controller: controller)),
+            Route(AlterReplicaLogDirsHandler(moves: moves)),
+            Route(DescribeLogDirsHandler(view: view, storage: storage, moves: moves)),
+            Route(CreatePartitionsHandler(controller: controller)),
+            Route(ElectLeadersHandler(controller: controller)),
+            Route(IncrementalAlterConfigsHandler(controller: controller)),
+            Route(AlterPartitionReassignmentsHandler(controller: controller)),
+            Route(ListPartitionReassignmentsHandler(controller: controller)),
+            Route(DescribeQuorumHandler(quorum: quorum, peers: peers)),
+            Route(VoterChangeHandler<AddRaftVoterRequest>(leader: leader)),
+            Route(VoterChangeHandler<RemoveRaftVoterRequest>(leader: leader)),
+            Route(DescribeClusterHandler(view: view)),
+            Route(DescribeProducersHandler(view: view)),
+            Route(UnregisterBrokerHandler(controller: controller)),
+            Route(UpdateFeaturesHandler(controller: controller)),
+            Route(ListConfigResourcesHandler(view: view)),
+            Route(
+                DescribeTopicPartitionsHandler(
+                    view: view, partitionLimit: configuration.maxDescribedPartitions)),
+        ]
+        let routes =
+            clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
+            + groupRoutes(coordinators.groups, view)
+            + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
+        let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
+        let versions = Route(
+            ApiVersionsHandler(
+                image: { view.now.image },
+                kraftVersion: { quorum.kraftVersion },
+                storage: storage, announced: announced))
+        let byLoop = meters.map { $0.byLoop.map { Optional($0) } } ?? [nil]
+        return byLoop.map { meters in
+            RequestRouter(
+                routes + [versions], announced: announced, log: world.log, rules: rules,
+                meters: meters)
+        }
+    }
+
+    private static func securityRoutes(
+        _ controller: any ControllerAccess, _ view: CurrentView, isGuarded: Bool
+    ) -> [Route] {
+        [
+            Route(UnexpectedLoginHandler<SaslHandshakeRequest>()),
+            Route(UnexpectedLoginHandler<SaslAuthenticateRequest>()),
+            Route(DescribeUserScramCredentialsHandler(view: view)),
+            Route(AlterUserScramCredentialsHandler(controller: controller)),
+            Route(DescribeClientQuotasHandler(view: view)),
+            Route(AlterClientQuotasHandler(controller: controller)),
+        ] + Route.ofAccessRules(controller, isGuarded: isGuarded) { view.now.image }
+    }
+
+    private static func transactionRoutes(
+        _ coordinators: Coordinators, _ view: CurrentView, _ producerIDs: ProducerIDs,
+        _ topicCreation: TopicCreation, _ background: any BackgroundWork
+    ) -> [Route] {
+        let transactions = coordinators.transactions
+        return [
+            Route(InitProducerIdHandler(producerIDs: producerIDs, transactions: transactions)),
+            Route(hot: AddPartitionsToTxnHandler(view: view, transactions: transactions)),
+            Route(
+                AddOffsetsToTxnHandler(
+                    view: view, groups: coordinators.groups, transactions: transactions,
+                    topicCreation: topicCreation)),
+            Route(hot: EndTxnHandler(transactions: transactions, producerIDs: producerIDs)),
+            Route(WriteTxnMarkersHandler(writer: coordinators.markerWriter)),
+            Route(DescribeTransactionsHandler(transactions: transactions)),
+            Route(ListTransactionsHandler(transactions: transactions, background: background)),
+            Route(
+                TxnOffsetCommitHandler(
+                    view: view, groups: coordinators.groups, verifier: coordinators.verifier)),
+        ]
+    }
+
+    private static func groupRoutes(_ groups: GroupCoordinator, _ view: CurrentView) -> [Route] {
+        [
+            Route(OffsetCommitHandler(groups: groups, view: view)),
+            Route(OffsetFetchHandler(groups: groups, view: view)),
+            Route(JoinGroupHandler(groups: groups)),
+            Route(HeartbeatHandler(groups: groups)),
+            Route(LeaveGroupHandler(groups: groups)),
+            Route(SyncGroupHandler(groups: groups)),
+            Route(DescribeGroupsHandler(groups: groups)),
+            Route(ListGroupsHandler(groups: groups)),
+            Route(DeleteGroupsHandler(groups: groups)),
+            Route(OffsetDeleteHandler(groups: groups, view: view)),
+            Route(ConsumerGroupHeartbeatHandler(groups: groups, view: view)),
+            Route(ConsumerGroupDescribeHandler(groups: groups)),
+        ]
+    }
+}

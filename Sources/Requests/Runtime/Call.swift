@@ -1,0 +1,197 @@
+internal import ApusMetadata
+package import ApusNetworking
+package import ApusPrimitives
+package import ApusWireProtocol
+
+extension RequestHead {
+    init(_ header: RequestHeader, of principal: Principal = .anonymous) {
+        self.init(
+            apiKey: header.apiKey, version: header.apiVersion, correlationID: header.correlationId,
+            clientID: header.clientId, principal: principal)
+    }
+}
+
+/// How long an answer may be, where large requests are carried out, and where the operator hears of
+/// connections that are closed.
+package final class AnswerRules: Sendable {
+    /// Beyond so many nobody means what he asks; a frame of one megabyte may hold hundreds of thousands.
+    package static let elementLimit = 1_000_000
+
+    /// Things that one request may name.
+    let maximumElements: Int
+    /// The most bytes of an answer, its length field included. The default is what that field can
+    /// say.
+    let maximumBytes: Int
+    /// The same without records, which are sent from their files.
+    let maximumMemory: Int
+    /// nil: all on the loop.
+    package let background: (any BackgroundWork)?
+    let hasBackground: Bool
+    /// nil: everybody may do everything.
+    package let access: AccessGuard?
+    private let isGuarded: Bool
+    /// nil: quotas do not count here.
+    let throttles: Throttles?
+    /// nil: they have no bound.
+    package let abandoned: AbandonedRequests?
+    let peerLog: RateLimitedLog
+
+    package init(
+        maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
+        maximumElements: Int = elementLimit,
+        background: (any BackgroundWork)? = nil, access: AccessGuard? = nil,
+        throttles: Throttles? = nil, abandoned: AbandonedRequests? = nil, peerLog: RateLimitedLog
+    ) {
+        self.maximumBytes = maximumBytes
+        self.maximumMemory = maximumMemory
+        self.maximumElements = maximumElements
+        self.background = background
+        hasBackground = background != nil
+        self.access = access
+        isGuarded = access != nil
+        self.throttles = throttles
+        self.abandoned = abandoned
+        self.peerLog = peerLog
+    }
+
+    /// Whether it is all the same who asks.
+    var isUnrestricted: Bool { !isGuarded && throttles?.isEmpty != false }
+
+    fileprivate var longest: Int { min(maximumBytes, maximumMemory) }
+}
+
+/// One request that waits for its answer.
+///
+/// Exactly one of `answer`, `answerNothing` and `close` ends it, once. Each may be called from any
+/// thread: away from the connection's loop the answer is posted there.
+package struct Call<Response: ResponseMessage>: Sendable {
+    let head: RequestHead
+    let connection: any Connection
+    let slot: ReplySlot
+    /// nil where requests are not counted.
+    let meter: RequestMeter?
+    let rules: AnswerRules
+    /// nil where the cluster has no quotas.
+    var usage: Throttles.Usage?
+    /// About what the request takes of memory, with its frame.
+    var requestBytes = 0
+    /// Has it counted for as long as anybody keeps this call.
+    var claim: AbandonedRequests.Claim?
+    /// Runs just before the answer leaves, and adds what was not allowed.
+    var completion: (@Sendable (inout Response) -> Void)?
+
+    var version: Int16 { head.version }
+
+    /// The same call, but the connection's next request waits for its answer. For requests that must not be
+    /// overtaken, and for long answers that other loops make: those count only when they are queued.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func holdingConnection() -> Call {
+        let (connection, completion) = (connection, completion)
+        connection.loop.enter { connection.mute() }
+        var call = self
+        call.completion = {
+            completion?(&$0)
+            connection.loop.enter { connection.unmute() }
+        }
+        return call
+    }
+
+    /// Sends the response in the place that belongs to this request. One that is longer than an
+    /// answer may be closes the connection.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func answer(_ response: Response) {
+        if completion == nil, usage == nil { return send(response) }
+        var response = response
+        completion?(&response)
+        if let usage {
+            response.throttleTimeMs = usage.delay(after: response)
+            connection.mute(forMilliseconds: response.throttleTimeMs)
+        }
+        send(response)
+    }
+
+    private func send(_ response: Response) {
+        guard let payloads = frame(response) else {
+            return close(
+                "the response to \(head.apiKey) is longer than \(rules.longest) bytes: the "
+                    + "client must request less at a time")
+        }
+        complete(payloads, meter.map { _ in AnswerErrors(response, version: version) })
+    }
+
+    /// The client expects no response (acks=0), or has gone.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func answerNothing() {
+        if let usage { connection.mute(forMilliseconds: usage.delay()) }
+        complete([], nil)
+    }
+
+    /// As `answerNothing`, and closes the connection when the requests before this one have their answers.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func answerNothing(andClose reason: String) {
+        connection.loop.enter { [self] in
+            connection.tellOfClosing(because: reason, rules.peerLog)
+            connection.finish(reason)
+            complete([], nil)
+        }
+    }
+
+    private func complete(_ payloads: [Payload], _ errors: AnswerErrors?) {
+        if connection.loop.isCurrent {
+            connection.complete(slot, with: payloads)
+            meter?.answered(head.apiKey, errors)
+        } else {
+            connection.loop.execute { [self] in complete(payloads, errors) }
+        }
+    }
+
+    /// Closes the connection, where no response is possible, with a line in the log.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func close(_ reason: String) {
+        if connection.loop.isCurrent {
+            connection.close(because: reason, rules.peerLog)
+        } else {
+            connection.loop.execute { [self] in close(reason) }
+        }
+    }
+
+    /// The response with all that stands before it; nil where it is too long.
+    private func frame(_ response: Response) -> [Payload]? {
+        var writer = ByteWriter(
+            capacity: 128, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
+        writer.write(0 as Int32)
+        ResponseHeader(correlationId: head.correlationID).encode(
+            into: &writer, apiKey: Response.apiKey, apiVersion: version)
+        response.encode(into: &writer, version: version)
+        guard !writer.isOverfull, let length = Int32(exactly: writer.totalCount - 4) else {
+            return nil
+        }
+        writer.patch(length, at: 0)
+        return writer.finishPayloads()
+    }
+}
+
+extension Connection {
+    /// Reads no further request for a while. From any thread.
+    func mute(forMilliseconds delay: Int32) {
+        if delay <= 0 { return }
+        loop.enter { [self] in
+            mute()
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Int64(delay))) { [weak self] in
+                self?.unmute()
+            }
+        }
+    }
+
+    /// Closes the connection for something that its peer asked for. The peer gets no word of why,
+    /// so the operator does. On the connection's loop.
+    func close(because reason: String, _ peerLog: RateLimitedLog) {
+        tellOfClosing(because: reason, peerLog)
+        close(reason)
+    }
+
+    fileprivate func tellOfClosing(because reason: String, _ peerLog: RateLimitedLog) {
+        if isClosed { return }
+        peerLog.write(.warn, at: loop.now, "closing the connection of \(peer): \(reason)")
+    }
+}

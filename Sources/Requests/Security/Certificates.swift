@@ -1,0 +1,96 @@
+package import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSettings
+internal import Synchronization
+
+/// The TLS of a node's listeners, and of its connections to other nodes. It follows the stores that the settings
+/// name: a new certificate counts for the connections after it. One that cannot be used leaves the old one in place.
+package final class Certificates: Sendable {
+    /// One end of the connections of a listener.
+    struct Side: Equatable, Sendable {
+        let listener: String
+        let isServer: Bool
+    }
+
+    private final class Loaded: Sendable {
+        let side: Side
+        let context: TLSContext
+        /// The settings in use, and why later ones were refused.
+        let last: Mutex<(settings: TLSSettings, problem: String?)>
+
+        init(_ side: Side, _ settings: TLSSettings) throws {
+            self.side = side
+            context = try TLSContext(settings)
+            last = Mutex((settings, nil))
+        }
+    }
+
+    private let all: [Loaded]
+    private let world: World
+
+    init(_ sides: [Side], _ values: ConfigurationValues, _ world: World) throws(SecuritySetupError)
+    {
+        self.world = world
+        all = try sides.map { (side) throws(SecuritySetupError) in
+            do { return try Loaded(side, values.tlsSettings(of: side, world.files)) } catch {
+                throw SecuritySetupError("TLS of listener \(side.listener): \(error)")
+            }
+        }
+    }
+
+    package var isEmpty: Bool { all.isEmpty }
+
+    /// nil where the listener speaks plain text.
+    package func context(of listener: String, isServer: Bool) -> TLSContext? {
+        all.first { $0.side == Side(listener: listener, isServer: isServer) }?.context
+    }
+
+    /// Reads the stores again, and takes over those that have changed. Blocks.
+    func reload(_ values: ConfigurationValues) {
+        for loaded in all {
+            let name =
+                "TLS \(loaded.side.isServer ? "of listener" : "to other nodes' listener") \(loaded.side.listener)"
+            var last = loaded.last.withLock { $0 }
+            do {
+                let settings = try values.tlsSettings(of: loaded.side, world.files)
+                if settings != last.settings {
+                    try loaded.context.reload(settings)
+                    world.log(.info, "\(name) has new certificates")
+                }
+                last = (settings, nil)
+            } catch {
+                if last.problem != "\(error)" {
+                    world.log(.error, "\(name) keeps its old certificates: \(error)")
+                }
+                last.problem = "\(error)"
+            }
+            loaded.last.withLock { [last] in $0 = last }
+        }
+    }
+}
+
+extension ConfigurationValues {
+    fileprivate func tlsSettings(of side: Certificates.Side, _ files: any FileSystem) throws
+        -> TLSSettings
+    {
+        var settings = try TLSSettings(isServer: side.isServer, files: files) {
+            text($0, of: side.listener)
+        }
+        settings.clientCertificate =
+            switch text("ssl.client.auth", of: side.listener)?.lowercased() {
+            case "required": .required
+            case "requested": .requested
+            default: .none
+            }
+        if side.isServer, settings.identity == nil {
+            throw TLSUnavailable("it has no certificate: set ssl.keystore.location")
+        }
+        // Else everybody whom some public authority knows would be let in.
+        if side.isServer, settings.clientCertificate != .none, settings.trusted == nil {
+            throw TLSUnavailable(
+                "ssl.client.auth requires a truststore: set ssl.truststore.location"
+            )
+        }
+        return settings
+    }
+}

@@ -1,0 +1,70 @@
+internal import ApusCoordination
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusSettings
+
+// What the quorum and the controller are given of a node's settings.
+extension BrokerConfiguration {
+    func quorumSettings(
+        _ replica: QuorumReplica, _ endpoints: [QuorumVoter.Endpoint]
+    ) -> QuorumSettings {
+        let values = layers.values
+        var settings = QuorumSettings(
+            replica: replica, endpoints: endpoints, isController: quorum.isController)
+        settings.joinsByItself = quorum.joinsByItself
+        settings.electionTimeout = values.int64("controller.quorum.election.timeout.ms")
+        settings.fetchTimeout = values.int64("controller.quorum.fetch.timeout.ms")
+        settings.maxElectionBackoff = values.int64("controller.quorum.election.backoff.max.ms")
+        settings.requestTimeout = values.int64("controller.quorum.request.timeout.ms")
+        settings.retryBackoff = values.int64("controller.quorum.retry.backoff.ms")
+        return settings
+    }
+
+    var controllerIntervals: ControllerIntervals {
+        let values = layers.values
+        let noOpInterval = values.int64("metadata.max.idle.interval.ms")
+        return ControllerIntervals(
+            session: values.int64("broker.session.timeout.ms"),
+            rebalance: values.bool("auto.leader.rebalance.enable")
+                ? min(values.int64("leader.imbalance.check.interval.seconds"), 1 << 40) * 1000
+                : nil,
+            noOp: noOpInterval == 0 ? nil : noOpInterval)
+    }
+
+    var metadataSegments: MetadataSegments {
+        let values = layers.values
+        return MetadataSegments(
+            bytes: values.optionalInt64("internal.metadata.log.segment.bytes").map { Int($0) }
+                ?? values.int("metadata.log.segment.bytes"),
+            milliseconds: values.int64("metadata.log.segment.ms"))
+    }
+
+    var snapshotSettings: SnapshotSettings {
+        let values = layers.values
+        return SnapshotSettings(
+            bytesBetween: values.int64("metadata.log.max.record.bytes.between.snapshots"),
+            interval: values.int64("metadata.log.max.snapshot.interval.ms"),
+            retentionBytes: values.int64("metadata.max.retention.bytes"),
+            retentionMilliseconds: values.int64("metadata.max.retention.ms"))
+    }
+}
+
+extension QuorumConfiguration {
+    /// Who may know this node's cluster, or may found one with it.
+    func namedControllers(
+        than own: BrokerID
+    ) -> [(controller: NamedController, endpoint: Endpoint)] {
+        var found: [(controller: NamedController, endpoint: Endpoint)] = []
+        for voter in namedVoters where voter.id != own {
+            guard let address = voter.endpoints.first else { continue }
+            let endpoint = Endpoint(host: address.host, port: address.port)
+            found.append((NamedController(address: "\(endpoint)", id: voter.id), endpoint))
+        }
+        for server in otherServers where !found.contains(where: { $0.endpoint == server }) {
+            found.append((NamedController(address: "\(server)", id: nil), server))
+        }
+        return found
+    }
+}

@@ -1,0 +1,167 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusRequests
+internal import ApusSettings
+internal import Glibc
+internal import Synchronization
+
+/// The processes `brokerd` and `controllerd`: a node from the command line until a signal.
+package enum NodeProcess {
+    /// Serves until SIGTERM, SIGINT or SIGHUP. Called once, on the main thread, before there are others.
+    ///
+    /// - Parameter arguments: with the program's own name first.
+    /// - Returns: the exit code: 0 after a clean stop, 1 when the node could not start or go on.
+    package static func run(_ daemon: DaemonCommandLine.Daemon, arguments: [String]) -> Int32 {
+        if arguments.isEmpty {
+            PosixProcess.write("\(daemon): cannot read the command line; mount /proc\n", to: .error)
+            return 1
+        }
+        PosixProcess.boundArenas()
+        hideSecrets()
+        let clock = PosixClock()
+        let started = clock.monotonic()
+        let container = arguments.dropFirst().first == Container.option ? Container() : nil
+        let result =
+            container?.parse(Array(arguments.dropFirst(2)), by: DaemonCommandLine(daemon))
+            ?? DaemonCommandLine(daemon).parse(Array(arguments.dropFirst()))
+        switch result {
+        case .run(let configuration, let warnings):
+            return serve(daemon, configuration, warnings, in: container, since: started)
+        case .format(let format): return run(format, daemon)
+        case .recover(let recovery): return run(recovery, daemon)
+        case .print(let text):
+            PosixProcess.write(text + "\n", to: .output)
+            return 0
+        case .fail(let lines):
+            PosixProcess.write(lines.map { $0 + "\n" }.joined(), to: .error)
+            return 1
+        }
+    }
+
+    /// Overwrites passwords among the arguments, which `ps` and the head of a core file show.
+    private static func hideSecrets() {
+        for (index, argument) in CommandLine.arguments.enumerated() {
+            guard let kept = startOfSecret(in: argument) else { continue }
+            // Writes within the argument's own bytes. `CommandLine.arguments` is a copy.
+            guard let text = unsafe CommandLine.unsafeArgv[index] else { continue }
+            let count = unsafe strlen(text) - kept
+            if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
+        }
+    }
+
+    /// The byte at which an argument's value starts, if the argument sets a secret.
+    package static func startOfSecret(in argument: String) -> Int? {
+        let setting = argument.trimmingPrefix("--override=").utf8
+        guard let equals = setting.firstIndex(of: UInt8(ascii: "=")) else { return nil }
+        let name = ConfigurationText.trim(String(decoding: setting[..<equals], as: UTF8.self))
+        guard ConfigurationKey.broker(name)?.isSensitive ?? KnownKeys.isSecret(name) else {
+            return nil
+        }
+        return argument.utf8.count - setting[equals...].count + 1
+    }
+
+    private static func serve(
+        _ daemon: DaemonCommandLine.Daemon, _ configuration: BrokerConfiguration,
+        _ warnings: [String], in container: Container?, since started: MonotonicTime
+    ) -> Int32 {
+        let signals = StopSignals()
+        let world = World.posix(log: StandardErrorLog(minimum: .info))
+        for warning in warnings { world.log(.warn, warning) }
+        let failure = Mutex<String?>(nil)
+        let isStarted = Atomic<Bool>(false)
+        let stop = WakeUp()
+        PosixProcess.raiseDescriptorLimit()
+        do {
+            // A start may take long, for a recovery or for other nodes. It can be stopped meanwhile: the node has
+            // served nobody, so it just ends.
+            try PosixThread(name: "signals") {
+                signals.wait()
+                if !isStarted.load(ordering: .acquiring) { _exit(1) }
+                stop.wake()
+            }.detach()
+            let configuration = try container?.prepare(configuration, world) ?? configuration
+            let node = try start(configuration, world) { reason in
+                if !isStarted.load(ordering: .acquiring) {
+                    PosixProcess.write("\(daemon): \(reason)\n", to: .error)
+                    _exit(1)
+                }
+                failure.withLock { $0 = $0 ?? reason }
+                signals.raise()
+            }
+            // Before the ready line: who reads that may send a signal at once.
+            isStarted.store(true, ordering: .releasing)
+            let elapsed = world.clock.monotonic().milliseconds(since: started)
+            let addresses = node.listeners.map(\.description).joined(separator: ",")
+            let ready =
+                "ready \(addresses) node.id=\(node.nodeID) cluster.id=\(node.clusterID.printable) "
+                + "in \(elapsed) ms\n"
+            PosixProcess.write(container?.announce(ready, world) ?? ready, to: .output)
+            world.log(
+                .info,
+                "\(daemon) \(Release.version) listens on \(addresses), with its data in "
+                    + configuration.logDirectories.joined(separator: ", "))
+            PosixProcess.releaseStartData()
+            stop.sleep()
+            let isClean = node.stop()
+            if let reason = failure.withLock({ $0 }) {
+                world.log(.error, "stopped: \(reason)")
+                return 1
+            }
+            world.log(
+                .info, isClean ? "stopped cleanly" : "stopped; the next start checks the logs")
+            return isClean ? 0 : 1
+        } catch {
+            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            return 1
+        }
+    }
+
+    private static func start(
+        _ configuration: BrokerConfiguration, _ world: World,
+        failed: @escaping @Sendable (String) -> Void
+    ) throws -> any RunningNode {
+        guard configuration.roles.contains(.broker) else {
+            // It serves no clients; other nodes have a loop of their own.
+            let network = try EventLoopGroup(count: 1, world: world)
+            return try ControllerNode(configuration, world: world, network: network, failed: failed)
+        }
+        let limits = ConnectionLimits(configuration)
+        let bytes = configuration.memoryMax ?? PosixProcess.memoryLimit() / 2
+        PosixProcess.keepHeapSmall(within: bytes)
+        let memory = MemoryShares(configuration, of: bytes)
+        let network = try EventLoopGroup(
+            count: configuration.networkThreads ?? PosixProcess.processorCount, world: world,
+            limits: limits, memory: memory.network)
+        return try Broker.start(
+            configuration, world: world, network: network, connectionLimits: limits, memory: memory,
+            failed: failed)
+    }
+
+    private static func run(
+        _ recovery: QuorumRecovery, _ daemon: DaemonCommandLine.Daemon
+    ) -> Int32 {
+        do {
+            let world = World.posix(log: StandardErrorLog(minimum: .warn))
+            PosixProcess.write(try recovery.run(world), to: .output)
+            return 0
+        } catch {
+            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            return 1
+        }
+    }
+
+    private static func run(_ format: NodeFormat, _ daemon: DaemonCommandLine.Daemon) -> Int32 {
+        do {
+            let world = World.posix(log: StandardErrorLog(minimum: .info))
+            try format.run(world)
+            let node = format.configuration
+            PosixProcess.write(
+                "\(node.logDirectories.joined(separator: ", ")): node \(node.nodeID) of cluster "
+                    + "\(format.clusterID)\n", to: .output)
+            return 0
+        } catch {
+            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            return 1
+        }
+    }
+}
