@@ -1,6 +1,7 @@
 import ApusPrimitives
 import Testing
 
+@testable import ApusCoordination
 @testable import ApusMetadata
 @testable import ApusSimulation
 
