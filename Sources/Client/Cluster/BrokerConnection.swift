@@ -21,14 +21,14 @@ struct BrokerConnection: Sendable {
     /// Connects, asks the broker for its APIs and their versions (KIP-35, KIP-511), and logs in.
     static func open(
         to endpoint: Endpoint, _ configuration: ClusterConfiguration, network: any Network,
-        loop: any EventLoop, world: World, timeoutMilliseconds: Int64
+        loop: any EventLoop, world: World, timeoutMilliseconds: Int64, latency: AverageMeter?
     ) async throws -> BrokerConnection {
         try await configuration.tokens?.prepare(
             network, loop, world.clock, timeoutMilliseconds: timeoutMilliseconds)
         let channel = try await RequestChannel.open(
             to: endpoint, clientID: configuration.clientID, tls: configuration.tls,
-            network: network, loop: loop,
-            timeoutMilliseconds: timeoutMilliseconds)
+            network: network, loop: loop, timeoutMilliseconds: timeoutMilliseconds, latency: latency
+        )
         do {
             let versions = try await negotiate(channel, timeoutMilliseconds)
             var connection = BrokerConnection(
@@ -60,7 +60,7 @@ struct BrokerConnection: Sendable {
                 // The layout was that of version 0, with what the broker does know; older ones than
                 // Kafka 2.4 list nothing.
                 let theirs = response.apiKeys.first { $0.apiKey == APIKey.apiVersions.rawValue }
-                version = min(theirs?.maxVersion ?? 0, version - 1)
+                version = max(min(theirs?.maxVersion ?? 0, version - 1), 0)
                 continue
             }
             if let error = ClientError(response.errorCode, "ApiVersions at \(channel.address)") {
@@ -99,7 +99,7 @@ struct BrokerConnection: Sendable {
     /// The highest version that both know, not above `limit`.
     func version<Request: RequestMessage>(
         of _: Request.Type, atMost limit: Int16 = .max
-    ) throws -> Int16 {
+    ) throws(ClientError) -> Int16 {
         let name = Request.apiKey.name
         guard let theirs = versions[Request.apiKey] else {
             throw ClientError.unsupported(
@@ -117,7 +117,8 @@ struct BrokerConnection: Sendable {
     }
 
     /// Sends a request in the highest version that both know, not above `limit`, and waits for its
-    /// answer until `deadline`, but no longer than for one request.
+    /// response until `deadline`, but no longer than for one request. Cancellation ends the wait at
+    /// once; the broker may still carry out the request.
     ///
     /// - Parameter patience: how much longer it may be, in milliseconds.
     func call<Request: RequestMessage>(
@@ -125,43 +126,70 @@ struct BrokerConnection: Sendable {
         patience: Int64 = 0
     ) async throws -> Request.Response {
         let version = try version(of: Request.self, atMost: limit)
-        await channel.waitWhileThrottled(now: clock.monotonic(), until: deadline)
         let answer = try await channel.exchange(
+            request, version: version, timeoutMilliseconds: requestMilliseconds + patience,
+            by: deadline)
+        return try read(answer, version)
+    }
+
+    /// The same without a task, for pipelining. Requests leave in the order of the calls, and those
+    /// that were sent complete in that order.
+    ///
+    /// If this throws, nothing was sent. Otherwise `completion` runs exactly once, on the event loop
+    /// and never inside this call, so the caller may hold a lock. It also runs when the client closes.
+    func send<Request: RequestMessage>(
+        _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime,
+        patience: Int64 = 0,
+        completion: @escaping @Sendable (Result<Request.Response, ClientError>) -> Void
+    ) throws(ClientError) {
+        let version = try version(of: Request.self, atMost: limit)
+        _ = try channel.send(
             request, version: version,
-            timeoutMilliseconds: try timeout(Request.self, by: deadline, patience))
+            .init(milliseconds: requestMilliseconds + patience, deadline: deadline)
+        ) { answer in
+            completion(Result { () throws(ClientError) in try read(answer.get(), version) })
+        }
+    }
+
+    /// Sends a request that has no response (Produce with acks=0), and waits until it has left, no
+    /// longer than until `deadline` and than for one request.
+    func post<Request: RequestMessage>(
+        _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime
+    ) async throws {
+        _ = try await channel.exchange(
+            request, version: try version(of: Request.self, atMost: limit), hasResponse: false,
+            timeoutMilliseconds: requestMilliseconds, by: deadline)
+    }
+
+    /// The same without a task, with the promises of `send`.
+    func post<Request: RequestMessage>(
+        _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime,
+        completion: @escaping @Sendable (Result<Void, ClientError>) -> Void
+    ) throws(ClientError) {
+        _ = try channel.send(
+            request, version: try version(of: Request.self, atMost: limit), hasResponse: false,
+            .init(milliseconds: requestMilliseconds, deadline: deadline)
+        ) { completion($0.map { _ in }) }
+    }
+
+    private func read<Response: ResponseMessage>(
+        _ answer: ByteReader, _ version: Int16
+    ) throws(ClientError) -> Response {
         do throws(DecodeError) {
             var reader = answer
-            let response = try Request.Response(from: &reader, version: version)
+            let response = try Response(from: &reader, version: version)
             if response.throttleTimeMs > 0 {
                 channel.throttle(
                     until: clock.monotonic().adding(milliseconds: Int64(response.throttleTimeMs)))
             }
             return response
         } catch {
-            throw ClientError.malformed(
-                request: Request.apiKey.name, address: address, error)
+            throw .malformed(request: Response.apiKey.name, address: address, error)
         }
     }
 
-    /// Sends a request that has no answer, and waits until it has left, no longer than until
-    /// `deadline` and than for one request.
-    func post<Request: RequestMessage>(
-        _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime
-    ) async throws {
-        let version = try version(of: Request.self, atMost: limit)
-        try await channel.post(
-            request, version: version, timeoutMilliseconds: try timeout(Request.self, by: deadline))
-    }
-
-    private func timeout<Request: RequestMessage>(
-        _: Request.Type, by deadline: MonotonicTime, _ patience: Int64 = 0
-    ) throws -> Int64 {
-        let left = deadline.milliseconds(since: clock.monotonic())
-        if left <= 0 {
-            throw ClientError.noTimeLeft(request: Request.apiKey.name, address: address)
-        }
-        return min(left, requestMilliseconds + patience)
-    }
+    /// Whether both are the same connection.
+    func isSame(as other: BrokerConnection) -> Bool { channel === other.channel }
 
     func close() { channel.close() }
 

@@ -28,6 +28,10 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     case missing(Subject)
     /// What was asked for cannot be done, whatever the cluster would say.
     case invalid(String)
+    /// The address now belongs to a cluster with another id.
+    case wrongCluster(address: String, expected: String, found: String)
+    /// The client was closed.
+    case closed
 
     package enum Subject: Sendable, Equatable, CustomStringConvertible {
         case topic(String)
@@ -73,7 +77,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .connectionLost, .timedOut, .noTimeLeft, .unreachable: true
         case .noServer(_, let wasReached): wasReached
         case .refused(let refusal): refusal.errorCode?.isRetriable ?? false
-        case .unsupported, .malformed, .missing, .invalid, .loginFailed: false
+        case .unsupported, .malformed, .missing, .invalid, .loginFailed, .wrongCluster, .closed:
+            false
         }
     }
 
@@ -81,7 +86,9 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     package var isUnreachable: Bool {
         switch self {
         case .noServer, .unreachable, .connectionLost, .timedOut, .noTimeLeft: true
-        case .unsupported, .malformed, .refused, .missing, .invalid, .loginFailed: false
+        case .unsupported, .malformed, .refused, .missing, .invalid, .loginFailed, .wrongCluster,
+            .closed:
+            false
         }
     }
 
@@ -125,6 +132,10 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .refused(let refusal): refusal.description
         case .missing(let what): "\(what) does not exist"
         case .invalid(let reason): reason
+        case .wrongCluster(let address, let expected, let found):
+            "\(address) belongs to cluster \(found), and this client was using cluster "
+                + "\(expected); check the bootstrap servers, and start a new client"
+        case .closed: "the client is closed"
         }
     }
 }

@@ -9,8 +9,10 @@ struct BrokerShare<Key: Sendable>: Sendable {
 }
 
 extension Cluster {
-    /// The pauses between attempts, each twice the one before.
-    private static var pauses: ClosedRange<Int64> { 50...1000 }
+    /// The pauses between attempts.
+    nonisolated var backoff: RetryPauses {
+        RetryPauses(configuration.backoffMilliseconds, random: world.random)
+    }
 
     /// Calls `attempt` until it succeeds, fails for good, or would begin after `deadline`; then
     /// throws what it failed with last.
@@ -18,13 +20,13 @@ extension Cluster {
         by deadline: MonotonicTime, _ attempt: @Sendable () async throws -> Result
     ) async throws -> Result {
         let limits = RetryLimits(deadline, self)
-        var wait = Self.pauses.lowerBound
+        var backoff = backoff
         while true {
+            let wait = backoff.next()
             do { return try await attempt() } catch let error as ClientError {
                 guard limits.allow(error, after: wait) else { throw error }
             }
-            await pause(milliseconds: wait)
-            wait = min(wait * 2, Self.pauses.upperBound)
+            try await timers.sleep(milliseconds: wait)
         }
     }
 
@@ -45,7 +47,7 @@ extension Cluster {
         let limits = RetryLimits(deadline, self)
         var answers: [Key: Answered<Answer>] = [:]
         var open = keys
-        var wait = Self.pauses.lowerBound
+        var backoff = backoff
         var isRetry = false
         while !open.isEmpty {
             let routes = try await retrying(by: deadline) { [open, isRetry] in
@@ -55,13 +57,14 @@ extension Cluster {
             for (key, answer) in await askAll(open, routes, by: deadline, ask) {
                 answers[key] = answer
             }
+            try Task.checkCancellation()
+            let wait = backoff.next()
             open = open.filter { key in
                 guard case .failure(let error)? = answers[key] else { return false }
                 return limits.allow(error, after: wait)
             }
             if anyWillDo, open.count < keys.count { break }
-            if !open.isEmpty { await pause(milliseconds: wait) }
-            wait = min(wait * 2, Self.pauses.upperBound)
+            if !open.isEmpty { try await timers.sleep(milliseconds: wait) }
         }
         return answers
     }

@@ -3,56 +3,67 @@ package import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A Kafka cluster as a client sees it: opens a connection to a broker when it is first needed and
-/// again after it was lost, knows who leads and who coordinates, and tries again what may succeed.
+/// again after it was lost, knows leaders and coordinators, and retries what may succeed.
 ///
-/// A cluster that has never answered fails at once; one that has is waited for until the time
-/// limit of whatever is asked, for its brokers restart now and then.
+/// A cluster that has never responded fails at once. One that has is waited for until the time
+/// limit of the operation, because its brokers restart now and then.
 ///
-/// `Admin`, `Producer` and `Consumer` share one. Nothing here blocks a thread: sockets belong to an
-/// event loop of the cluster's own, and tasks wait for what it brings.
+/// Nothing here blocks a thread: sockets belong to the cluster's own event loop. Every wait ends
+/// when its task is cancelled or the cluster is closed.
 package actor Cluster {
     nonisolated let configuration: ClusterConfiguration
     package nonisolated let clock: any Clock
-    private let network: any Network
-    private nonisolated let loop: any EventLoop
     nonisolated let world: World
+    nonisolated let timers: Timers
+    /// The partitions and leaders of the topics in use, readable without awaiting.
+    nonisolated let topics: MetadataCache
+    nonisolated let meters: MeterRegistry
+    nonisolated let events = EventHub()
+    /// Background work. `close` cancels and awaits it.
+    nonisolated let tasks = TaskSet()
+    private let network: any Network
     /// Open, or being opened.
-    private var connections: [Line: Task<BrokerConnection, any Error>] = [:]
+    private var connections: [Line: Promise<BrokerConnection>] = [:]
 
-    /// One connection an address, and one for each who has to wait for long there: answers come in
-    /// the order of requests, so everything after it would wait as long.
+    /// Responses come in the order of requests, so work that waits for long or sends much has a
+    /// connection of its own.
+    enum Purpose: Hashable, Sendable {
+        /// Short requests: metadata, administration, heartbeats, commits.
+        case shared
+        case producing
+        /// For one object alone, such as a fetcher or a member that waits for a rebalance.
+        case dedicated(ObjectIdentifier)
+    }
+
     private struct Line: Hashable {
         let endpoint: Endpoint
-        let owner: ObjectIdentifier?
+        let purpose: Purpose
     }
 
     /// How many connections in a row ended with nothing answered but ApiVersions.
     private var unserved = 0
     /// Whether a failed login keeps this client from asking the cluster anything.
     package private(set) var hasRefusedLogin = false
-    /// Where a broker has answered: as many as the cluster has had addresses.
-    private var reached: Set<Endpoint> = []
-    /// As the last metadata told.
-    private var brokers: [BrokerID: Endpoint] = [:]
-    private var controller: BrokerID?
-    /// The topics that were asked for by name, as they were told last: no more than the program
-    /// names.
-    private var known: [ExactString: ClusterMetadata.Topic] = [:]
+    var brokers: BrokerDirectory
 
-    /// Starts the event loop; connects to nobody yet.
+    /// Starts the event loop, and connects to nobody yet.
     package init(_ configuration: ClusterConfiguration, world: World) throws {
         self.configuration = configuration
         clock = world.clock
         self.world = world
-        let network = try EventLoopGroup(count: 1, name: "client", world: world)
-        self.network = network
-        loop = network.loops[0]
+        network = try EventLoopGroup(count: 1, name: "client", world: world)
+        timers = Timers(loop: network.loops[0], clock: world.clock)
+        topics = MetadataCache()
+        meters = MeterRegistry(clock: world.clock)
+        brokers = BrokerDirectory(configuration)
     }
 
-    /// Closes all connections and ends the event loop. The last call, and nothing may be under way:
-    /// a request sent from here on is never answered.
+    /// Fails whatever still waits, closes all connections, and ends the background tasks and the
+    /// event loop. Later requests throw `closed`.
     package func close() async {
-        connections = [:]
+        timers.close()
+        closeConnections { _ in true }
+        await tasks.close()
         let network = network
         await withCheckedContinuation { done in
             let submitted = world.background.submit(to: .maintenance) {
@@ -62,6 +73,7 @@ package actor Cluster {
             // Then the process is full of work; the loop ends with it.
             if !submitted { done.resume() }
         }
+        events.close()
     }
 
     /// When something that begins now has to be done.
@@ -78,16 +90,14 @@ package actor Cluster {
 
     /// Runs `job` after a time, on the event loop, unless the cluster is closed before.
     nonisolated func after(milliseconds: Int64, _ job: @escaping @Sendable () -> Void) {
-        loop.execute { [loop] in
-            _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds), job)
-        }
+        let loop = timers.loop
+        loop.execute { _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds), job) }
     }
 
-    /// Waits without blocking a thread.
+    /// Waits without blocking a thread. Ends early on cancellation or closing, so a loop that must
+    /// notice those uses `timers.sleep`.
     package nonisolated func pause(milliseconds: Int64) async {
-        await withCheckedContinuation { done in
-            after(milliseconds: milliseconds) { done.resume() }
-        }
+        try? await timers.sleep(milliseconds: milliseconds)
     }
 
     // MARK: Connections
@@ -95,179 +105,149 @@ package actor Cluster {
     /// The connection to an address: the open one, the one being opened, or a new one.
     /// One whose session is about to end is replaced. A failed login is thrown again, not repeated.
     func connection(
-        to endpoint: Endpoint, of owner: ObjectIdentifier? = nil, by deadline: MonotonicTime
+        to endpoint: Endpoint, for purpose: Purpose = .shared, by deadline: MonotonicTime
     ) async throws -> BrokerConnection {
-        let line = Line(endpoint: endpoint, owner: owner)
-        if let known = connections[line] {
-            switch await known.result {
-            case .success(let connection):
-                if connection.isUsable { return connection }
-                unserved = connection.hasServed ? 0 : unserved + 1
-                connection.retire()
-            case .failure(let error as ClientError) where error.isFailedLogin: throw error
-            case .failure: break
-            }
-            // Only this one: another caller may have begun a new one meanwhile.
-            if connections[line] == known { connections[line] = nil }
+        if timers.isClosed { throw ClientError.closed }
+        let line = Line(endpoint: endpoint, purpose: purpose)
+        switch connections[line]?.outcome {
+        case .success(let connection)?:
+            if connection.isUsable { return connection }
+            unserved = connection.hasServed ? 0 : unserved + 1
+            connection.retire()
+            connections[line] = nil
+        case .failure(let error as ClientError)? where error.isFailedLogin: throw error
+        case .failure?: connections[line] = nil
+        case nil: break
         }
-        if let begun = connections[line] { return try await begun.value }
+        let connection = try await (connections[line] ?? open(line, by: deadline)).value
+        brokers.noteReached(endpoint)
+        return connection
+    }
+
+    private func open(_ line: Line, by deadline: MonotonicTime) -> Promise<BrokerConnection> {
         let left = deadline.milliseconds(since: clock.monotonic())
         let limit = max(min(left, configuration.connectMilliseconds), 1)
         // A listener that wants a login answers ApiVersions, and hangs up at the next request.
         let mayNeedLogin = configuration.credentials == nil && unserved >= 2
         if mayNeedLogin { unserved = 0 }
-        let task = Task { [configuration, network, loop, world] in
-            let connection = try await BrokerConnection.open(
-                to: endpoint, configuration, network: network, loop: loop, world: world,
-                timeoutMilliseconds: limit)
-            if mayNeedLogin { try await connection.expectNoLogin(by: deadline) }
-            return connection
+        let opened = Promise<BrokerConnection>()
+        connections[line] = opened
+        tasks.start { [self, network] in
+            do {
+                let connection = try await BrokerConnection.open(
+                    to: line.endpoint, configuration, network: network, loop: timers.loop,
+                    world: world, timeoutMilliseconds: limit,
+                    latency: meters.average("request-latency"))
+                if mayNeedLogin { try await connection.expectNoLogin(by: deadline) }
+                meters.rate("connection-creation").record()
+                events.post(.connected, .debug, "connected to \(line.endpoint)")
+                if !opened.finish(.success(connection)) { connection.close() }
+            } catch {
+                if opened.finish(.failure(error)) {
+                    events.post(.connectionFailed, .warning, "\(error)")
+                }
+            }
         }
-        connections[line] = task
-        let connection = try await task.value
-        reached.insert(endpoint)
-        return connection
+        return opened
     }
 
-    /// A connection to a broker by its id, as the last metadata told its address.
+    /// A connection to a broker by its id. The caller keeps it while it `isUsable`, and asks again
+    /// after a back-off when a request over it has failed.
     ///
-    /// - Parameter owner: who has to have it for himself; nil for the one that all share.
+    /// Requests keep their order within one connection only. A pipeline therefore lets its requests
+    /// complete before it moves to the next connection.
     func connection(
-        to broker: BrokerID, by deadline: MonotonicTime, apartFor owner: ObjectIdentifier? = nil
+        to broker: BrokerID, for purpose: Purpose = .shared, by deadline: MonotonicTime
     ) async throws -> BrokerConnection {
-        if brokers[broker] == nil { _ = try await metadata(of: [], by: deadline) }
-        guard let endpoint = brokers[broker] else {
+        if brokers.endpoint(of: broker) == nil { _ = try await metadata(of: [], by: deadline) }
+        guard let endpoint = brokers.endpoint(of: broker) else {
             throw ClientError.refused(.brokerNotAvailable, "broker \(broker)")
         }
         do {
-            return try await connection(to: endpoint, of: owner, by: deadline)
-        } catch let error as ClientError where error.isFailedLogin {
-            throw error
+            return try await connection(to: endpoint, for: purpose, by: deadline)
         } catch {
+            if Self.endsAttempts(error) { throw error }
             throw ClientError.unreachable(
                 broker, address: endpoint.description, reason: Self.reason(error),
-                wasReached: reached.contains(endpoint))
+                wasReached: brokers.wasReached(endpoint))
         }
     }
 
-    /// Closes the connection to a broker that somebody has for himself, if there is one: what waits
-    /// for an answer over it fails.
-    func hangUp(on broker: BrokerID, of owner: ObjectIdentifier) async {
-        guard let endpoint = brokers[broker] else { return }
-        let line = Line(endpoint: endpoint, owner: owner)
-        let known = connections.removeValue(forKey: line)
-        if let connection = try? await known?.value { connection.close() }
+    /// Closes the connections that `owner` has for itself: to one broker, or to all. Requests that
+    /// wait on them fail.
+    func hangUp(on broker: BrokerID? = nil, of owner: ObjectIdentifier) {
+        let endpoint = broker.flatMap(brokers.endpoint(of:))
+        closeConnections { line in
+            line.purpose == .dedicated(owner) && (endpoint == nil || line.endpoint == endpoint)
+        }
     }
 
-    /// A connection to whichever broker answers first: those that were reached before, then the
-    /// bootstrap servers in their order and those that the cluster has told of. Each has a share of
-    /// the time, so that one that is dead does not take it all.
+    /// Closes every connection and forgets the brokers, so that the next request resolves the
+    /// bootstrap servers again (KIP-899, KIP-1102).
+    func rebootstrap(because reason: String) {
+        events.post(.rebootstrap, .warning, "starting again from the bootstrap servers: \(reason)")
+        brokers.forget()
+        closeConnections { _ in true }
+    }
+
+    private func closeConnections(where isMeant: (Line) -> Bool) {
+        for (line, opened) in connections where isMeant(line) {
+            connections[line] = nil
+            let error: ClientError =
+                timers.isClosed
+                ? .closed
+                : .connectionLost(address: "\(line.endpoint)", reason: "closed by this client")
+            opened.finish(.failure(error))
+            if case .success(let connection)? = opened.outcome { connection.close() }
+        }
+    }
+
+    /// A connection to whichever broker answers first, in the order of `BrokerDirectory.candidates`.
+    /// Each has a share of the time, so that a dead one does not take it all.
     func anyConnection(by deadline: MonotonicTime) async throws -> BrokerConnection {
-        let told = brokers.sorted { $0.key < $1.key }.map(\.value)
-        var seen: Set<Endpoint> = []
-        let all = (configuration.servers.endpoints + told).filter { seen.insert($0).inserted }
-        let endpoints = all.filter(reached.contains) + all.filter { !reached.contains($0) }
+        let endpoints = brokers.candidates
         var reasons: [String] = []
         for (number, endpoint) in endpoints.enumerated() {
             let now = clock.monotonic()
             let share = deadline.milliseconds(since: now) / Int64(endpoints.count - number)
             do {
                 return try await connection(to: endpoint, by: now.adding(milliseconds: share))
-            } catch let error as ClientError where error.isFailedLogin {
-                hasRefusedLogin = true
-                throw error
             } catch {
+                if (error as? ClientError)?.isFailedLogin == true { hasRefusedLogin = true }
+                if Self.endsAttempts(error) { throw error }
                 reasons.append("\(error)")
             }
         }
-        throw ClientError.noServer(reasons, wasReached: !reached.isEmpty)
+        // Attempts that ran out of time say nothing about the brokers.
+        if !brokers.isEmpty, clock.monotonic() < deadline {
+            rebootstrap(because: "no known broker is reachable")
+        }
+        throw ClientError.noServer(reasons, wasReached: brokers.wasAnyReached)
     }
 
-    /// A connection to whom changes are sent to.
+    /// A connection to the broker that takes changes.
     func controllerConnection(by deadline: MonotonicTime) async throws -> BrokerConnection {
         _ = try await metadata(of: [], by: deadline)
-        if let controller { return try await connection(to: controller, by: deadline) }
-        return try await anyConnection(by: deadline)
+        guard let controller = brokers.controller else {
+            return try await anyConnection(by: deadline)
+        }
+        return try await connection(to: controller, by: deadline)
     }
 
-    /// Without the address, which whoever asks says.
+    /// Whether another address or another attempt would fail in the same way.
+    private static func endsAttempts(_ error: any Error) -> Bool {
+        switch error as? ClientError {
+        case .loginFailed?, .closed?: true
+        default: error is CancellationError
+        }
+    }
+
+    /// Without the address, which the caller adds.
     private static func reason(_ error: any Error) -> String {
         if case .cannotConnect(_, let reason)? = error as? NetworkError { return reason }
         return "\(error)"
     }
 
-    /// Notes a broker's address that came in another answer than metadata.
-    func learn(_ broker: BrokerID, _ endpoint: Endpoint) { brokers[broker] = endpoint }
-
-    // MARK: Metadata
-
-    /// Asks for the brokers and for topics by name; nil for all topics.
-    ///
-    /// - Parameter creating: topics that do not exist may be made, if the cluster does so.
-    func metadata(
-        of topics: [String]?, creating: Bool = false, by deadline: MonotonicTime
-    ) async throws -> MetadataResponse {
-        var request = MetadataRequest()
-        request.topics = topics.map { names in
-            names.map { name in
-                var topic = MetadataRequest.MetadataRequestTopic()
-                topic.name = name
-                return topic
-            }
-        }
-        request.allowAutoTopicCreation = creating
-        let connection = try await anyConnection(by: deadline)
-        // Version 0 has no way to ask for no topic: an empty list means all.
-        let response = try await connection.call(request, by: deadline)
-        if let error = ClientError(response.errorCode, "metadata") { throw error }
-        brokers = Dictionary(
-            response.brokers.map { (BrokerID($0.nodeId), $0.endpoint) },
-            uniquingKeysWith: { first, _ in first })
-        controller = response.controllerId < 0 ? nil : BrokerID(response.controllerId)
-        for name in topics ?? [] { known[name] = nil }
-        if topics != nil {
-            for topic in ClusterMetadata(response).topics { known[topic.name] = topic }
-        }
-        return response
-    }
-
-    /// A topic as it was told last, which may have changed since; nil for one that was not asked
-    /// for.
-    func knownTopic(_ name: String) -> ClusterMetadata.Topic? { known[name] }
-
-    /// Ids of topics; zero for those that have none or were not asked for.
-    func knownIDs(of topics: Set<String>) -> [String: TopicID] {
-        Dictionary(
-            topics.map { ($0, known[$0]?.id ?? .zero) }, uniquingKeysWith: { first, _ in first })
-    }
-
-    /// Asks for a topic; throws `missing` where there is none.
-    ///
-    /// - Parameter creating: the cluster may make it, if it does so.
-    func topic(_ name: String, creating: Bool = false) async throws -> ClusterMetadata.Topic {
-        let deadline = deadline
-        return try await retrying(by: deadline) {
-            let response = try await self.metadata(
-                of: [name], creating: creating, by: deadline)
-            let topic = try ClusterMetadata(response).topic(name)
-            if topic.partitions.isEmpty { throw ClientError.missing(.topic(name)) }
-            return topic
-        }
-    }
-
-    /// The brokers, and topics by name; nil for all.
-    ///
-    /// - Parameter limit: nil for the cluster's time limit.
-    package func describe(
-        topics: [String]?, by limit: MonotonicTime? = nil
-    ) async throws -> ClusterMetadata {
-        let deadline = limit ?? deadline
-        return try await retrying(by: deadline) {
-            ClusterMetadata(try await self.metadata(of: topics, by: deadline))
-        }
-    }
-}
-
-extension MetadataResponse.MetadataResponseBroker {
-    var endpoint: Endpoint { Endpoint(host: host, port: UInt16(clamping: port)) }
+    /// Notes a broker's address from a response other than Metadata.
+    func learn(_ broker: BrokerID, _ endpoint: Endpoint) { brokers.learn(broker, endpoint) }
 }

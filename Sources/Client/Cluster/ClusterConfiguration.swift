@@ -17,6 +17,13 @@ package struct ClusterConfiguration: Sendable {
     /// How long a broker that could never be reached is tried again: another one may take its
     /// place.
     package var patienceMilliseconds: Int64 = 5_000
+    /// The first and the longest pause between attempts (`retry.backoff.ms`, `retry.backoff.max.ms`).
+    var backoffMilliseconds: ClosedRange<Int64> = 50...1000
+    /// How often the metadata of topics in use is refreshed (`metadata.max.age.ms`).
+    var metadataAgeMilliseconds: Int64 = 300_000
+    /// How long metadata requests may fail before the client starts again from the bootstrap
+    /// servers (`metadata.recovery.rebootstrap.trigger.ms`).
+    var rebootstrapMilliseconds: Int64 = 300_000
     /// nil for plain text. Set by `apply`.
     var tls: TLSContext?
     /// nil for no login. Set by `apply`.

@@ -28,19 +28,19 @@ package struct ClusterMetadata: Sendable {
         throw refusals[name] ?? .missing(.topic(name))
     }
 
-    package struct Topic: Sendable {
+    package struct Topic: Sendable, Equatable {
         package let name: String
         /// Zero where the cluster is too old to give topics ids.
         package let id: TopicID
         package let isInternal: Bool
         /// In the order of their numbers.
-        package let partitions: [Partition]
+        package internal(set) var partitions: [Partition]
     }
 
-    package struct Partition: Sendable {
+    package struct Partition: Sendable, Equatable {
         package let index: PartitionIndex
         /// nil while there is none.
-        package let leader: BrokerID?
+        package internal(set) var leader: BrokerID?
         package let replicas: [BrokerID]
         package let inSync: [BrokerID]
         package var leaderEpoch = LeaderEpoch.none
@@ -80,6 +80,19 @@ extension ClusterMetadata.Topic {
 }
 
 extension MetadataResponse {
+    /// Throws unless each topic's partitions are numbered from 0 without a gap or a repetition, so
+    /// that a partition's number is its position.
+    func checkPartitions(from address: String) throws {
+        for topic in topics where topic.errorCode == 0 {
+            let numbers = topic.partitions.map { Int($0.partitionIndex) }.sorted()
+            if numbers.elementsEqual(numbers.indices) { continue }
+            // Retriable: a broker that is catching up may know only some of them.
+            throw ClientError.refused(
+                .leaderNotAvailable, "\(ClientError.Subject.topic(topic.name ?? ""))",
+                reason: "\(address) lists its partitions with gaps or repetitions")
+        }
+    }
+
     fileprivate var refusals: [ExactString: ClientError] {
         var refusals: [ExactString: ClientError] = [:]
         for topic in topics {

@@ -3,133 +3,157 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 internal import Synchronization
 
-/// Requests and their answers over one connection to one broker.
+/// Requests and their responses over one connection to one broker.
 ///
-/// States: *open*, with the requests that wait for an answer; *closed*, for good, with the reason.
-/// Inputs: a request, an answer, a request's time is up, the connection ends. Effects: each request
-/// is answered or failed exactly once; one that has no answer is sent or failed. A request without
-/// an answer in its time ends the connection: answers come in the order of requests, so those after
-/// it would wait, too.
+/// States: *open*; *closed*, for good, with the reason. A request is *queued*, then *sent*.
+/// Inputs: a request, its withdrawal, a response, a timeout, a throttle time, the connection's end.
+/// Effects: requests are sent in the order of the calls, from whichever threads, without waiting for
+/// responses. Each completes exactly once, on the loop, unless it is withdrawn. Those that were sent
+/// complete in order. A request that times out ends the connection, because the responses after it
+/// would wait too.
 ///
-/// Callable from any thread; waiting blocks none.
-///
-/// `@unchecked Sendable`: `state`, `isRetired`, `waiting` and `posted` are touched on the loop's thread only;
-/// the rest is constant or atomic.
+/// `@unchecked Sendable`: the `var`s are touched on the loop's thread only.
 final class RequestChannel: ConnectionHandler, @unchecked Sendable {
-    typealias Answer = CheckedContinuation<ByteReader, any Error>
+    /// Gets the response after its header. For a request without a response it gets no bytes, once
+    /// the system has taken the request.
+    typealias Completion = @Sendable (Result<ByteReader, ClientError>) -> Void
 
-    private struct Waiting {
+    /// How long a request may take.
+    struct Limit {
+        /// From when it is sent.
+        var milliseconds: Int64
+        /// Also bounds the time in the queue.
+        var deadline = MonotonicTime(nanoseconds: .max)
+    }
+
+    private struct Queued {
+        let frame: [Payload]
+        let correlation: Int32
         let apiKey: APIKey
         let version: Int16
-        let answer: Answer
-        let timer: TimerToken
+        let hasResponse: Bool
+        let limit: Limit
+        let completion: Completion
     }
 
-    /// A request that has no answer, and waits until the system has taken it.
-    private struct Posted {
-        let sent: CheckedContinuation<Void, any Error>
+    private struct Sent {
+        let correlation: Int32
+        let apiKey: APIKey
+        let version: Int16
         let timer: TimerToken
+        let sentAt: MonotonicTime
+        let completion: Completion
     }
 
-    private enum State {
-        case open(any Connection)
-        case closed(String)
+    private struct Outbox {
+        var requests: [Queued] = []
+        var closedBecause: String?
     }
 
     let address: String
     private let clientID: String
+    private let connection: any Connection
     private let loop: any EventLoop
+    private let usesTLS: Bool
+    private let latency: AverageMeter?
     private let nextCorrelation = Atomic<Int32>(0)
-    private let closed = Atomic<Bool>(false)
-    private let answered = Atomic<Bool>(false)
     private let served = Atomic<Bool>(false)
     /// In nanoseconds of the monotonic clock.
     private let throttledUntil = Atomic<Int64>(.min)
-    private let usesTLS: Bool
+    /// One queue for all threads: a job from the loop's own thread could overtake the others.
+    private let outbox = Mutex(Outbox())
+    private var hasResponded = false
     private var isRetired = false
-    private var state: State
-    /// By correlation id; none once it is closed. Not in `state`: what is taken out of an enum to
-    /// be changed has two holders, and each request would copy the table.
-    private var waiting: [Int32: Waiting] = [:]
-    /// None once it is closed.
-    private var posted: [Posted] = []
+    private var throttleTimer: TimerToken?
+    /// These wait for their responses.
+    private var waiting = Queue<Sent>()
+    /// These have no response, and wait until the system has taken them.
+    private var posted: [Sent] = []
 
-    private init(_ connection: any Connection, address: String, clientID: String, usesTLS: Bool) {
+    private init(
+        _ connection: any Connection, address: String, clientID: String, usesTLS: Bool,
+        latency: AverageMeter?
+    ) {
+        self.connection = connection
         self.usesTLS = usesTLS
         self.address = address
         self.clientID = clientID
+        self.latency = latency
         loop = connection.loop
-        state = .open(connection)
     }
 
     /// Opens a connection; throws why there is none.
     static func open(
         to endpoint: Endpoint, clientID: String, tls: TLSContext? = nil, network: any Network,
-        loop: any EventLoop,
-        timeoutMilliseconds: Int64
+        loop: any EventLoop, timeoutMilliseconds: Int64, latency: AverageMeter? = nil
     ) async throws -> RequestChannel {
         var options = ConnectionOptions()
         // That bounds what a server owes to its clients. A client that would not read while much of
         // its own waits to be sent could wait for a server that does the same.
         options.unsentBytes = .max
         options.tls = tls
-        return try await withCheckedThrowingContinuation { [options] opened in
-            network.connect(
-                to: endpoint, on: loop, options: options,
-                timeoutMilliseconds: timeoutMilliseconds,
-                makeHandler: { connection in
-                    let channel = RequestChannel(
-                        connection, address: endpoint.description, clientID: clientID,
-                        usesTLS: tls != nil)
-                    opened.resume(returning: channel)
-                    return channel
-                },
-                failed: { opened.resume(throwing: $0) })
-        }
+        let opened = Promise<RequestChannel>()
+        network.connect(
+            to: endpoint, on: loop, options: options, timeoutMilliseconds: timeoutMilliseconds,
+            makeHandler: { connection in
+                let channel = RequestChannel(
+                    connection, address: endpoint.description, clientID: clientID,
+                    usesTLS: tls != nil, latency: latency)
+                if !opened.finish(.success(channel)) { channel.close() }
+                return channel
+            },
+            failed: { opened.finish(.failure($0)) })
+        return try await opened.valueOrCancel()
     }
 
     /// Whether no further request can be sent.
-    var isClosed: Bool { closed.load(ordering: .acquiring) }
+    var isClosed: Bool { outbox.withLock { $0.closedBecause != nil } }
 
     /// Whether more than ApiVersions was answered.
     var hasServed: Bool { served.load(ordering: .relaxed) }
 
-    /// Notes that a quota makes the broker read nothing from this connection for a time (KIP-219).
+    /// Holds requests back while a quota keeps the broker from reading them (KIP-219), so that this
+    /// time does not count against their timeout.
     func throttle(until time: MonotonicTime) {
         throttledUntil.max(time.nanoseconds, ordering: .relaxed)
     }
 
-    /// Waits here, so that the throttle time does not count against the next request's timeout.
-    func waitWhileThrottled(now: MonotonicTime, until deadline: MonotonicTime) async {
-        let end = min(MonotonicTime(nanoseconds: throttledUntil.load(ordering: .relaxed)), deadline)
-        guard now < end else { return }
-        await withCheckedContinuation { done in
-            loop.execute { _ = self.loop.schedule(at: end) { done.resume() } }
+    /// Queues a request. If this throws, nothing was sent and `completion` is never called.
+    ///
+    /// - Returns: its correlation id, for `withdraw`.
+    func send<Request: RequestMessage>(
+        _ request: Request, version: Int16, hasResponse: Bool = true, _ limit: Limit,
+        _ completion: @escaping Completion
+    ) throws(ClientError) -> Int32 {
+        let correlation = nextCorrelation.wrappingAdd(1, ordering: .relaxed).oldValue
+        let frame = request.frame(version: version, correlationID: correlation, clientID: clientID)
+        guard let frame else {
+            throw .unsupported(
+                request: Request.apiKey.name, address: address,
+                reason: "the request is longer than 2 GiB")
         }
+        try enqueue(
+            Queued(
+                frame: frame, correlation: correlation, apiKey: Request.apiKey, version: version,
+                hasResponse: hasResponse, limit: limit, completion: completion))
+        return correlation
     }
 
-    /// Sends a request and waits for its answer, of which the header has been read.
+    /// Sends a request and waits for its response, of which the header has been read. If the task
+    /// is cancelled, the response is dropped and the connection stays.
     func exchange<Request: RequestMessage>(
-        _ request: Request, version: Int16, timeoutMilliseconds: Int64
+        _ request: Request, version: Int16, hasResponse: Bool = true, timeoutMilliseconds: Int64,
+        by deadline: MonotonicTime = MonotonicTime(nanoseconds: .max)
     ) async throws -> ByteReader {
-        let correlation = correlation()
-        let frame = try frame(request, version, correlation)
-        return try await withCheckedThrowingContinuation { answer in
-            loop.execute {
-                self.send(
-                    frame, correlation, Request.apiKey, version, timeoutMilliseconds, answer)
-            }
+        try Task.checkCancellation()
+        let response = Promise<ByteReader>()
+        let limit = Limit(milliseconds: timeoutMilliseconds, deadline: deadline)
+        let correlation = try send(request, version: version, hasResponse: hasResponse, limit) {
+            response.finish($0.mapError { $0 })
         }
-    }
-
-    /// Sends a request that has no answer (Produce with acks=0), and waits until the system has
-    /// taken all of it. One that it does not take in its time ends the connection.
-    func post<Request: RequestMessage>(
-        _ request: Request, version: Int16, timeoutMilliseconds: Int64
-    ) async throws {
-        let frame = try frame(request, version, correlation())
-        try await withCheckedThrowingContinuation { sent in
-            loop.execute { self.post(frame, Request.apiKey, timeoutMilliseconds, sent) }
+        do { return try await response.valueOrCancel() } catch let error as CancellationError {
+            withdraw(correlation)
+            throw error
         }
     }
 
@@ -145,128 +169,129 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    private func correlation() -> Int32 {
-        nextCorrelation.wrappingAdd(1, ordering: .relaxed).oldValue
+    private func withdraw(_ correlation: Int32) {
+        outbox.withLock { $0.requests.removeAll { $0.correlation == correlation } }
     }
 
-    private func frame<Request: RequestMessage>(
-        _ request: Request, _ version: Int16, _ correlation: Int32
-    ) throws(ClientError) -> [Payload] {
-        let frame = request.frame(
-            version: version, correlationID: correlation, clientID: clientID)
-        guard let frame else {
-            throw .unsupported(
-                request: Request.apiKey.name, address: address,
-                reason: "the request is longer than 2 GiB")
+    private func enqueue(_ request: Queued) throws(ClientError) {
+        let closedBecause = outbox.withLock { outbox in
+            if outbox.closedBecause == nil { outbox.requests.append(request) }
+            return outbox.closedBecause
         }
-        return frame
+        if let closedBecause { throw .connectionLost(address: address, reason: closedBecause) }
+        loop.execute { self.flush() }
     }
 
     // MARK: On the loop
 
-    private func send(
-        _ frame: [Payload], _ correlation: Int32, _ apiKey: APIKey, _ version: Int16,
-        _ timeoutMilliseconds: Int64, _ answer: Answer
-    ) {
-        guard case .open(let connection) = state else { return answer.resume(throwing: lost) }
-        let timer = loop.schedule(at: loop.now.adding(milliseconds: timeoutMilliseconds)) {
-            self.timeOut(correlation, timeoutMilliseconds)
+    private func flush() {
+        throttleTimer.map(loop.cancel)
+        throttleTimer = nil
+        let now = loop.now
+        let end = MonotonicTime(nanoseconds: throttledUntil.load(ordering: .relaxed))
+        let (due, wakeAt): ([Queued], MonotonicTime?) = outbox.withLock { outbox in
+            let all = outbox.requests
+            outbox.requests = now < end ? all.filter { now < $0.limit.deadline } : []
+            return (
+                now < end ? all.filter { now >= $0.limit.deadline } : all,
+                outbox.requests.map { min($0.limit.deadline, end) }.min()
+            )
         }
-        waiting[correlation] = Waiting(
-            apiKey: apiKey, version: version, answer: answer, timer: timer)
-        connection.send(frame)
+        if let wakeAt { throttleTimer = loop.schedule(at: wakeAt) { self.flush() } }
+        for request in due { transmit(request, now) }
+        endIfRetired()
     }
 
-    private func post(
-        _ frame: [Payload], _ apiKey: APIKey, _ timeoutMilliseconds: Int64,
-        _ sent: CheckedContinuation<Void, any Error>
-    ) {
-        guard case .open(let connection) = state else { return sent.resume(throwing: lost) }
-        let timer = loop.schedule(at: loop.now.adding(milliseconds: timeoutMilliseconds)) {
-            self.end("\(apiKey.name) could not be sent within \(timeoutMilliseconds) ms")
+    private func transmit(_ request: Queued, _ now: MonotonicTime) {
+        let name = request.apiKey.name
+        let time = min(request.limit.milliseconds, request.limit.deadline.milliseconds(since: now))
+        if let reason = outbox.withLock({ $0.closedBecause }) {
+            return request.completion(.failure(.connectionLost(address: address, reason: reason)))
         }
-        posted.append(Posted(sent: sent, timer: timer))
-        connection.send(frame)
+        guard time > 0 else {
+            return request.completion(.failure(.noTimeLeft(request: name, address: address)))
+        }
+        let (correlation, hasResponse) = (request.correlation, request.hasResponse)
+        let timer = loop.schedule(at: now.adding(milliseconds: time)) {
+            let problem = hasResponse ? "was not answered" : "could not be sent"
+            self.end(
+                "\(name) \(problem) within \(time) ms",
+                timedOut: hasResponse ? (correlation, time) : nil)
+        }
+        let sent = Sent(
+            correlation: correlation, apiKey: request.apiKey, version: request.version,
+            timer: timer, sentAt: now, completion: request.completion)
+        if hasResponse { waiting.append(sent) } else { posted.append(sent) }
+        connection.send(request.frame)
+        if hasResponse { return }
         // For all that are queued: there is one notice a connection.
         connection.whenSent {
-            self.endPosts { $0.resume() }
+            self.endPosts(.success(ByteReader(.empty)))
             self.endIfRetired()
         }
     }
 
     private func endIfRetired() {
-        if isRetired, waiting.isEmpty, posted.isEmpty {
+        if isRetired, waiting.isEmpty, posted.isEmpty, outbox.withLock({ $0.requests.isEmpty }) {
             end("it was replaced before its session ended")
         }
     }
 
-    private func endPosts(_ end: (CheckedContinuation<Void, any Error>) -> Void) {
+    private func endPosts(_ result: Result<ByteReader, ClientError>) {
         let all = posted
         posted = []
         for one in all {
             loop.cancel(one.timer)
-            end(one.sent)
+            one.completion(result)
         }
-    }
-
-    private func endWaiting(_ correlation: Int32) -> Waiting? {
-        guard let found = waiting.removeValue(forKey: correlation) else { return nil }
-        loop.cancel(found.timer)
-        return found
-    }
-
-    private func timeOut(_ correlation: Int32, _ milliseconds: Int64) {
-        guard let request = endWaiting(correlation) else { return }
-        request.answer.resume(
-            throwing: ClientError.timedOut(
-                request: request.apiKey.name, address: address, milliseconds: milliseconds))
-        end("\(request.apiKey.name) was not answered within \(milliseconds) ms")
     }
 
     func received(frame: Bytes, on connection: any Connection) {
-        answered.store(true, ordering: .relaxed)
-        guard frame.count >= 4, let request = endWaiting(frame.load(at: 0, as: Int32.self))
-        else {
-            return end("it sent an unexpected response")
-        }
+        hasResponded = true
+        guard frame.count >= 4, waiting.first?.correlation == frame.load(at: 0, as: Int32.self),
+            let request = waiting.popFirst()
+        else { return end("it sent an unexpected response") }
+        loop.cancel(request.timer)
         defer { endIfRetired() }
         if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
+        // A fetch waits for records on purpose.
+        if request.apiKey != .fetch { latency?.record(since: request.sentAt) }
         var reader = ByteReader(frame)
         do throws(DecodeError) {
             _ = try ResponseHeader(
                 from: &reader, apiKey: request.apiKey, apiVersion: request.version)
-            request.answer.resume(returning: reader)
+            request.completion(.success(reader))
         } catch {
-            request.answer.resume(
-                throwing: ClientError.malformed(
-                    request: request.apiKey.name, address: address, error))
+            request.completion(
+                .failure(.malformed(request: request.apiKey.name, address: address, error)))
         }
     }
 
     func closed(_ connection: any Connection, reason: String) { end(reason) }
 
-    private func end(_ reason: String) {
-        guard case .open(let connection) = state else { return }
+    private func end(_ cause: String, timedOut: (correlation: Int32, time: Int64)? = nil) {
         let advice =
             usesTLS ? "security.protocol asks for TLS" : "for a TLS listener, set security.protocol"
-        let hint = ", before the first response (\(advice))"
-        state = .closed(answered.load(ordering: .relaxed) ? reason : reason + hint)
-        closed.store(true, ordering: .releasing)
-        connection.close(reason)
-        // In the order of their sending.
-        let unanswered = waiting.sorted { $0.key < $1.key }
-        waiting = [:]
-        for (_, request) in unanswered {
+        let reason = hasResponded ? cause : "\(cause), before the first response (\(advice))"
+        let unsent: [Queued]? = outbox.withLock { outbox in
+            guard outbox.closedBecause == nil else { return nil }
+            defer { outbox = Outbox(closedBecause: reason) }
+            return outbox.requests
+        }
+        guard let unsent else { return }
+        connection.close(cause)
+        throttleTimer.map(loop.cancel)
+        let lost = ClientError.connectionLost(address: address, reason: reason)
+        while let request = waiting.popFirst() {
             loop.cancel(request.timer)
-            request.answer.resume(throwing: lost)
+            var error = lost
+            if let (correlation, time) = timedOut, correlation == request.correlation {
+                error = .timedOut(
+                    request: request.apiKey.name, address: address, milliseconds: time)
+            }
+            request.completion(.failure(error))
         }
-        endPosts { $0.resume(throwing: lost) }
-    }
-
-    private var lost: ClientError {
-        guard case .closed(let reason) = state else {
-            preconditionFailure("an open connection counted as lost")
-        }
-        return .connectionLost(address: address, reason: reason)
+        endPosts(.failure(lost))
+        for request in unsent { request.completion(.failure(lost)) }
     }
 }

@@ -48,10 +48,11 @@ struct TokenClient: Sendable {
             return
         }
         do {
-            try await withCheckedThrowingContinuation { waiting in
-                fetch { waiting.resume(with: $0) }
-            }
+            let fetched = Promise<Void>()
+            fetch { fetched.finish($0) }
+            try await fetched.valueOrCancel()
         } catch {
+            if error is CancellationError { throw error }
             let (address, reason) = ("\(issuer.address.endpoint)", "no token from it: \(error)")
             // A client that has been running outlasts an issuer that is away for a while.
             if !token.isMissing, (error as? HTTPFailure)?.mayPass == true {

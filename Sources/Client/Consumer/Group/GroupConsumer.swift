@@ -337,8 +337,8 @@ extension GroupConsumer {
             let broker = try await self.findCoordinator(by: deadline)
             do {
                 let connection = try await self.cluster.connection(
-                    to: broker, by: deadline,
-                    apartFor: patience > 0 ? ObjectIdentifier(self) : nil)
+                    to: broker, for: patience > 0 ? .dedicated(ObjectIdentifier(self)) : .shared,
+                    by: deadline)
                 let response = try await connection.call(
                     request, atMost: limit, by: deadline, patience: patience)
                 for code in codes(response) where Self.isElsewhere(code) {

@@ -1,0 +1,43 @@
+internal import Synchronization
+
+/// Background tasks that end with their owner.
+final class TaskSet: Sendable {
+    private struct State {
+        var running: [Int: Task<Void, Never>] = [:]
+        var nextNumber = 0
+        var isClosed = false
+    }
+
+    private let state = Mutex(State())
+
+    /// Runs `work`, which must return soon after it is cancelled. Returns nil once closed.
+    @discardableResult func start(_ work: @escaping @Sendable () async -> Void) -> Task<
+        Void, Never
+    >? {
+        state.withLock { state in
+            if state.isClosed { return nil }
+            let number = state.nextNumber
+            state.nextNumber += 1
+            let task = Task {
+                await work()
+                self.remove(number)
+            }
+            state.running[number] = task
+            return task
+        }
+    }
+
+    private func remove(_ number: Int) {
+        _ = state.withLock { $0.running.removeValue(forKey: number) }
+    }
+
+    /// Cancels the tasks and waits until they have ended.
+    func close() async {
+        let running = state.withLock { state in
+            state.isClosed = true
+            return Array(state.running.values)
+        }
+        for task in running { task.cancel() }
+        for task in running { await task.value }
+    }
+}
