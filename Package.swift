@@ -40,6 +40,8 @@ let package = Package(
     name: "apus",
     products: [
         .library(name: "LogCore", targets: ["LogCore"]),
+        .library(name: "ApusClient", targets: ["ApusClient"]),
+        .library(name: "ApusClientJSON", targets: ["ApusClientJSON"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "apus", targets: ["apus"]),
@@ -93,6 +95,7 @@ let package = Package(
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
                 "ApusPrimitives",
             ]),
+        module("ClientJSON", ["ApusClient"]),
 
         executable("brokerd", ["ApusServer"]),
         executable("controllerd", ["ApusServer"]),
@@ -165,8 +168,8 @@ let package = Package(
         tests(
             "ClientTests",
             [
-                "ApusBrokerHarness", "ApusClient", "ApusWireProtocol", "ApusNetworking",
-                "ApusRecordFormat", "ApusPrimitives",
+                "ApusBrokerHarness", "ApusClient", "ApusClientJSON", "ApusWireProtocol",
+                "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
             ]
         ),
         tests(

@@ -19,6 +19,7 @@ struct ImportTests {
             "RecordFormat", "Primitives",
         ],
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Primitives"],
+        "ClientJSON": ["Client", "Foundation"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations",

@@ -8,8 +8,9 @@ internal import Synchronization
 ///     }
 ///
 /// - Parameter servers: the bootstrap servers, as `HOST:PORT[,HOST:PORT]…`.
-public nonisolated(nonsending) func withKafka<Result>(
-    _ servers: String, _ body: nonisolated(nonsending) (Kafka) async throws -> Result
+public func withKafka<Result>(
+    _ servers: String, isolation: isolated (any Actor)? = #isolation,
+    _ body: (Kafka) async throws -> Result
 ) async throws -> Result {
     try await withKafka(KafkaSettings(servers), body)
 }
@@ -22,8 +23,9 @@ public nonisolated(nonsending) func withKafka<Result>(
 ///
 /// - Throws: the error of `body`, or else a `KafkaError` for invalid settings or for records that
 ///   could not be delivered while closing.
-public nonisolated(nonsending) func withKafka<Result>(
-    _ settings: KafkaSettings, _ body: nonisolated(nonsending) (Kafka) async throws -> Result
+public func withKafka<Result>(
+    _ settings: KafkaSettings, isolation: isolated (any Actor)? = #isolation,
+    _ body: (Kafka) async throws -> Result
 ) async throws -> Result {
     try await Kafka(settings, world: .posix(log: NoLog())).run(body)
 }
@@ -82,8 +84,9 @@ public final class Kafka: Sendable {
     }
 
     /// Runs `body` and closes the client.
-    package nonisolated(nonsending) func run<Result>(
-        _ body: nonisolated(nonsending) (Kafka) async throws -> Result
+    package func run<Result>(
+        isolation: isolated (any Actor)? = #isolation,
+        _ body: (Kafka) async throws -> Result
     ) async throws -> Result {
         let result: Result
         do { result = try await body(self) } catch {
