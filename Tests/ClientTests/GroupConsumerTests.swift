@@ -33,10 +33,9 @@ struct GroupConsumerTests {
 
     /// The broker makes the topic when the first record comes.
     private func produce(_ values: Range<Int>, _ cluster: Cluster) async throws {
-        let producer = Producer(cluster, ProducerConfiguration())
-        try await producer.send(
-            values.map { ProducerRecord(value: Bytes("\($0)")) }, to: "t")
-        #expect(await producer.flush().failed == 0)
+        let kafka = cluster.kafka()
+        for value in values { try await kafka.enqueue("\(value)", to: .text) }
+        try await kafka.flush()
     }
 
     /// Two members that have shared out the partitions.

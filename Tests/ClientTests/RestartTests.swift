@@ -32,8 +32,8 @@ struct RestartTests {
         return try await result
     }
 
-    private func records(_ numbers: Range<Int>) -> [ProducerRecord] {
-        numbers.map { ProducerRecord(value: Bytes("value \($0)")) }
+    private func enqueue(_ numbers: Range<Int>, with kafka: Kafka) async throws {
+        for value in values(numbers) { try await kafka.enqueue(value, to: .text) }
     }
 
     private func values(_ numbers: Range<Int>) -> [String] { numbers.map { "value \($0)" } }
@@ -42,7 +42,7 @@ struct RestartTests {
     func consumer() async throws {
         let broker = try TestBroker(port: LoopbackPort.free())
         try await withCluster(broker.endpoint) { cluster in
-            let producer = Producer(cluster, ProducerConfiguration())
+            let kafka = cluster.kafka()
             let consumer = Consumer(cluster, ConsumerConfiguration())
             await consumer.assign([partition: .zero])
             var seen: [String?] = []
@@ -50,8 +50,8 @@ struct RestartTests {
                 if round > 0 {
                     seen += try await withOutage(of: broker) { try await consumer.values() }
                 }
-                try await producer.send(records(round * 10..<round * 10 + 10), to: "t")
-                #expect(await producer.flush().failed == 0)
+                try await enqueue(round * 10..<round * 10 + 10, with: kafka)
+                try await kafka.flush()
                 while seen.count < round * 10 + 10 { seen += try await consumer.values() }
             }
             #expect(seen == values(0..<30))
@@ -62,21 +62,18 @@ struct RestartTests {
     func producer() async throws {
         let broker = try TestBroker(port: LoopbackPort.free())
         try await withCluster(broker.endpoint) { cluster in
-            var configuration = ProducerConfiguration()
-            configuration.batchBytes = 500
-            configuration.deliveryMilliseconds = 600_000
-            let producer = Producer(cluster, configuration)
+            let reports = Reports()
+            let kafka = cluster.kafka { ($0.batchSize, $0.interceptors) = (500, [reports]) }
             for round in 0..<2 {
-                try await producer.send(records(round * 1000..<round * 1000 + 700), to: "t")
+                try await enqueue(round * 1000..<round * 1000 + 700, with: kafka)
                 // Some are there, some on their way, most not yet.
-                try await until { await producer.progress.acknowledged > round * 1000 + 20 }
+                try await until { reports.delivered > round * 1000 + 20 }
                 try await withOutage(of: broker) {
-                    let late = records(round * 1000 + 700..<round * 1000 + 1000)
-                    try await producer.send(late, to: "t")
+                    try await enqueue(round * 1000 + 700..<round * 1000 + 1000, with: kafka)
                 }
             }
-            let report = await producer.flush()
-            #expect(report.acknowledged == 2000 && report.failed == 0)
+            try await kafka.flush()
+            #expect(reports.delivered == 2000)
 
             let end = try await Admin(cluster).offsets(of: [partition], at: .latest)
             #expect(try end[partition]?.get() == Offset(2000))
@@ -133,20 +130,21 @@ struct RestartTests {
         let broker = try TestBroker()
         try await withCluster(broker.endpoint) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 2))
-            var configuration = ProducerConfiguration()
-            configuration.deliveryMilliseconds = 400
-            configuration.batchBytes = 1
-            let producer = Producer(cluster, configuration)
-            // The topic is asked for, and nothing sent.
-            try await producer.send([], to: "t")
+            let reports = Reports()
+            let kafka = cluster.kafka {
+                ($0.deliveryTimeout, $0.batchSize) = (.milliseconds(400), 1)
+                $0.interceptors = [reports]
+            }
+            try await kafka.prepareToSend(to: "t")
             broker.stop()
             let start = cluster.clock.monotonic()
-            try await producer.send(records(0..<20), to: "t")
-            let report = await producer.flush()
+            try await enqueue(0..<20, with: kafka)
+            await #expect(throws: KafkaError.self) { try await kafka.flush() }
             #expect(cluster.clock.monotonic().milliseconds(since: start) >= earliestEnd)
-            #expect(report.failed == 20 && report.acknowledged == 0)
-            #expect(report.failures.count == 2)
-            #expect(report.failures.values.allSatisfy { $0.isUnreachable })
+            let all = reports.all.now
+            #expect(all.map(\.recordCount).reduce(0, +) == 20 && reports.delivered == 0)
+            #expect(Set(all.map(\.partition)) == [0, 1])
+            #expect(all.allSatisfy { [.unreachable, .timedOut].contains($0.error?.kind) })
         }
     }
 }

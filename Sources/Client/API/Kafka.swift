@@ -46,6 +46,8 @@ public final class Kafka: Sendable {
     }
 
     private let state = Mutex(State())
+    /// One of the parts. It is needed for each record, so it is also kept where no lock guards it.
+    let cachedProducer = AtomicLazyReference<Producer>()
 
     package convenience init(_ settings: KafkaSettings, world: World) throws {
         do {

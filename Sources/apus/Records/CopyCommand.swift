@@ -28,7 +28,7 @@ struct CopyCommand: ClusterCommand {
         """
 
     static let options =
-        ProducerConfiguration.options + [
+        ProducerSettings.options + [
             Option("--to", "HOST:PORT"), Option("--to-config", "FILE"), Option("--from", "PLACE"),
             Option("--follow"), Option("--append"),
         ]
@@ -47,7 +47,7 @@ struct CopyCommand: ClusterCommand {
     private let start: RecordPlace
     private let follows: Bool
     private let appends: Bool
-    private let configuration: ProducerConfiguration
+    private let producer: ProducerSettings
 
     init(_ options: Options) throws(UsageError) {
         guard let first = options.operands.first, options.operands.count <= 2 else {
@@ -61,7 +61,7 @@ struct CopyCommand: ClusterCommand {
         start = try options.place("--from") ?? .query(.earliest)
         follows = options.has("--follow")
         appends = options.has("--append")
-        configuration = try ProducerConfiguration(options)
+        producer = try ProducerSettings(options)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
@@ -88,18 +88,23 @@ struct CopyCommand: ClusterCommand {
         }
         var read = try await PartitionRead(
             partitions, from: start, follows: follows, readsCommitted: true, session.admin)
-        let producer = Producer(cluster, configuration)
+        let writer = RecordWriter(cluster, producer)
         var code = ExitCode.success
         do {
-            while await producer.progress.failed == 0, try await read.fetch() {
-                while let records = try nextRecords(&read, keepsPartitions: keepsPartitions) {
-                    try await producer.send(records, to: target)
+            while writer.progress.failed == 0, try await read.fetch() {
+                while let (record, partition) = try read.next() {
+                    try await writer.enqueue(
+                        ProducerRecord(
+                            topic: target, key: record.key, value: record.value,
+                            rawHeaders: Array(record.headers),
+                            partition: keepsPartitions ? partition.partition : nil,
+                            timestamp: record.timestamp.rawValue))
                 }
             }
         } catch {
             code = session.say(error)
         }
-        let report = await producer.flush()
+        let report = await writer.flush()
         write(report, session)
         return report.failures.sorted { $0.key < $1.key }.reduce(code) {
             $0.combined(with: session.say($1.value))
@@ -143,32 +148,15 @@ struct CopyCommand: ClusterCommand {
         return existing.partitions.count
     }
 
-    /// About one batch of records; nil if a fetch is due.
-    private func nextRecords(_ read: inout PartitionRead, keepsPartitions: Bool) throws
-        -> [ProducerRecord]?
-    {
-        var records: [ProducerRecord] = []
-        var size = 0
-        while size < configuration.batchBytes, let (record, partition) = try read.next() {
-            let copy = ProducerRecord(
-                key: record.key, value: record.value, headers: Array(record.headers),
-                timestamp: record.timestamp.rawValue < 0 ? nil : record.timestamp,
-                partition: keepsPartitions ? partition.partition : nil)
-            records.append(copy)
-            size += copy.sizeLimit
-        }
-        return records.isEmpty ? nil : records
-    }
-
-    private func write(_ report: ProducerReport, _ session: ClusterSession) {
+    private func write(_ report: RecordWriter.Report, _ session: ClusterSession) {
         guard session.usesJSON else {
             let failed = report.failed > 0 ? ", \(report.failed) failed" : ""
             return session.output.write(
-                "\(report.acknowledged.counted("record")) copied\(failed)\n")
+                "\(report.delivered.counted("record")) copied\(failed)\n")
         }
         var object = JSONObject(session.output)
         object.add("topic", target)
-        object.add("copied", Int64(report.acknowledged))
+        object.add("copied", Int64(report.delivered))
         object.add("failed", Int64(report.failed))
         object.end()
     }

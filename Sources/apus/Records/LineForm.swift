@@ -10,6 +10,7 @@ struct LineForm {
 
     /// Whether lines are taken byte for byte.
     let isRaw: Bool
+    let topic: String
     private let isJSON: Bool
     private let separator: String?
     private let separatorBytes: Bytes
@@ -17,7 +18,8 @@ struct LineForm {
     private let headers: [RecordHeader]
     private let partition: PartitionIndex?
 
-    init(_ options: Options) throws(UsageError) {
+    init(_ options: Options, topic: String) throws(UsageError) {
+        self.topic = topic
         try options.refuse("--from-json", with: "--key-separator", "--null")
         isRaw = options.has("--raw")
         isJSON = options.has("--from-json")
@@ -44,7 +46,8 @@ struct LineForm {
             value = parts.after
         }
         return ProducerRecord(
-            key: key, value: value == null ? nil : value, headers: headers, partition: partition)
+            topic: topic, key: key, value: value == null ? nil : value, rawHeaders: headers,
+            partition: partition)
     }
 
     private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
@@ -55,23 +58,24 @@ struct LineForm {
         // A forgotten value must not become a tombstone.
         guard let value = object["value"] else { throw Malformed(reason: "has no \"value\"") }
         var record = ProducerRecord(
-            key: try bytes(object["key"] ?? .null), value: try bytes(value), partition: partition)
+            topic: topic, key: try bytes(object["key"] ?? .null), value: try bytes(value),
+            rawHeaders: [], partition: partition)
         let wrongHeaders = Malformed(reason: "has headers that are not [[name, value], ...]")
         guard let pairs = (object["headers"] ?? .array([])).elements else { throw wrongHeaders }
         for pair in pairs {
             guard let parts = pair.elements, parts.count == 2, let name = try bytes(parts[0]) else {
                 throw wrongHeaders
             }
-            record.headers.append(RecordHeader(key: name, value: try bytes(parts[1])))
+            record.rawHeaders.append(RecordHeader(key: name, value: try bytes(parts[1])))
         }
-        record.headers += headers
+        record.rawHeaders += headers
         if let time = object["timestamp"] {
             guard case .number(let digits) = time, let milliseconds = Int64(digits),
                 milliseconds >= -1
             else {
                 throw Malformed(reason: "has a timestamp that is not milliseconds since 1970")
             }
-            record.timestamp = milliseconds < 0 ? nil : Timestamp(milliseconds)
+            record.timestamp = milliseconds < 0 ? nil : milliseconds
         }
         return record
     }

@@ -1,6 +1,5 @@
 internal import ApusClient
 internal import ApusPrimitives
-internal import ApusRecordFormat
 
 /// `apus produce`: each line of standard input becomes a record.
 struct ProduceCommand: ClusterCommand {
@@ -36,7 +35,7 @@ struct ProduceCommand: ClusterCommand {
         """
 
     static let options =
-        ProducerConfiguration.options + [
+        ProducerSettings.options + [
             .topicOperand, Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
             Option("--partition", "N", or: ["-p"]),
             Option("--header", "NAME=VALUE", repeats: true, or: ["-H"]),
@@ -46,7 +45,8 @@ struct ProduceCommand: ClusterCommand {
         ]
 
     private let topic: String
-    private let configuration: ProducerConfiguration
+    private let settings: ProducerSettings
+    private let showsDetails: Bool
     private let form: LineForm
 
     init(_ options: Options) throws(UsageError) {
@@ -55,55 +55,36 @@ struct ProduceCommand: ClusterCommand {
                 reason: "records come from standard input: echo TEXT | apus produce TOPIC")
         }
         topic = try options.operand("TOPIC")
-        form = try LineForm(options)
-        configuration = try ProducerConfiguration(options)
+        form = try LineForm(options, topic: topic)
+        settings = try ProducerSettings(options)
+        showsDetails = options.has("--details")
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let producer = Producer(session.cluster, configuration)
-        var run = ProduceRun(producer, topic: topic, form, session)
+        let writer = RecordWriter(session.cluster, settings)
+        var run = ProduceRun(writer, form, showsDetails: showsDetails, session)
         await run.sendAll()
         // What was taken is sent, whatever became of the rest.
         write(await run.finish(), session)
         return run.code
     }
 
-    private func write(_ report: ProducerReport, _ session: ClusterSession) {
+    private func write(_ report: RecordWriter.Report, _ session: ClusterSession) {
+        let (acknowledged, sent) =
+            settings.acks == .none ? (0, report.delivered) : (report.delivered, 0)
         if session.usesJSON {
             var object = JSONObject(session.output)
             object.add("topic", topic)
-            object.add("acknowledged", Int64(report.acknowledged))
-            object.add("sent", Int64(report.sent))
+            object.add("acknowledged", Int64(acknowledged))
+            object.add("sent", Int64(sent))
             object.add("failed", Int64(report.failed))
             return object.end()
         }
-        var text = "\(report.acknowledged.counted("record")) acknowledged"
-        if configuration.acks == .none {
-            text = "\(report.sent.counted("record")) sent, none acknowledged (acks 0)"
+        var text = "\(acknowledged.counted("record")) acknowledged"
+        if settings.acks == .none {
+            text = "\(sent.counted("record")) sent, none acknowledged (acks 0)"
         }
         if report.failed > 0 { text += ", \(report.failed) failed" }
         session.output.write(text + "\n")
-    }
-}
-
-extension ProducerConfiguration {
-    /// What both `produce` and `copy` take.
-    static let options = [
-        Option("--compression", "CODEC", or: ["-z"]), Option("--batch-size", "BYTES"),
-    ]
-
-    init(_ options: Options) throws(UsageError) {
-        self.init()
-        let levels: [String: Acknowledgement] = ["0": .none, "1": .leader, "all": .all, "-1": .all]
-        acks = try options.value("--acks", expecting: "0, 1 or all") { levels[$0] } ?? acks
-        let codecs = Compression.allCases.map(\.description).joined(separator: ", ")
-        compression =
-            try options.value("--compression", expecting: "one of \(codecs)") {
-                Compression(name: $0)
-            } ?? compression
-        batchBytes = try options.number("--batch-size", in: 1...(1 << 30)) ?? batchBytes
-        lingerMilliseconds = try options.timeSpan("--linger") ?? lingerMilliseconds
-        deliveryMilliseconds = try options.timeSpan("--timeout") ?? deliveryMilliseconds
-        keepsReceipts = options.has("--details")
     }
 }

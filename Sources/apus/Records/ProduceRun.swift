@@ -4,22 +4,21 @@ internal import ApusPrimitives
 /// One run of `apus produce`: takes the input line by line, and says what fails when it is known, not
 /// only at the end, which may never come (`tail -f`).
 struct ProduceRun {
-    private let producer: Producer
-    private let topic: String
+    private let writer: RecordWriter
+    private let showsDetails: Bool
     private let form: LineForm
     private let session: ClusterSession
     private var lines: TypedLines
     /// Lines that were sent, or skipped because they are blank.
     private var linesDone = 0
-    private var recordsSent = 0
     /// Partitions whose first failure was said. Others of theirs are counted only.
     private var said: Set<TopicPartition> = []
     /// That of what failed first: what follows is its consequence as a rule.
     private(set) var code = ExitCode.success
 
-    init(_ producer: Producer, topic: String, _ form: LineForm, _ session: ClusterSession) {
-        self.producer = producer
-        self.topic = topic
+    init(_ writer: RecordWriter, _ form: LineForm, showsDetails: Bool, _ session: ClusterSession) {
+        self.writer = writer
+        self.showsDetails = showsDetails
         self.form = form
         self.session = session
         lines = TypedLines(isRaw: form.isRaw)
@@ -31,7 +30,7 @@ struct ProduceRun {
             try await createTopicIfMissing()
             while true {
                 let piece = try await session.shell.input.read()
-                if await sayFailures().isUnreachable {
+                if sayFailures().isUnreachable {
                     // Each batch would wait for its time to run out.
                     if !piece.isEmpty || (try? lines.add(piece))?.isEmpty != true {
                         say(ClientError.invalid("the input after line \(linesDone) was not sent"))
@@ -39,7 +38,7 @@ struct ProduceRun {
                     return
                 }
                 try await send(piece)
-                _ = await sayFailures()
+                _ = sayFailures()
                 if piece.isEmpty { return }
             }
         } catch {
@@ -48,59 +47,59 @@ struct ProduceRun {
     }
 
     /// Waits for the answers to all that was sent.
-    mutating func finish() async -> ProducerReport {
-        let report = await producer.flush()
+    mutating func finish() async -> RecordWriter.Report {
+        let report = await writer.flush()
         say(report)
         return report
     }
 
     /// The lines that end with a piece; of an empty one, the end of the input, the last line.
     private mutating func send(_ piece: Bytes) async throws {
-        var records: [ProducerRecord] = []
-        var numbers: [Int] = []
+        var deliveries: [(line: Int, delivery: Delivery)] = []
         var problem: ClientError?
         for line in try ended(by: piece) {
-            do throws(LineForm.Malformed) {
-                if let record = try form.record(line) {
-                    records.append(record)
-                    numbers.append(linesDone + 1)
-                }
-            } catch {
+            let record: ProducerRecord?
+            do throws(LineForm.Malformed) { record = try form.record(line) } catch {
                 problem = notSent(error.reason)
                 break
             }
+            if let record {
+                let delivery = try await writer.enqueue(record)
+                if showsDetails { deliveries.append((linesDone + 1, delivery)) }
+            }
             linesDone += 1
         }
-        try await producer.send(records, to: topic)
-        if producer.configuration.keepsReceipts { await writeReceipts(ofLines: numbers) }
-        recordsSent += records.count
+        if showsDetails { await writeReceipts(of: deliveries) }
         if let problem { throw problem }
     }
 
     /// Says so if the topic is new: its name may be misspelt.
     private func createTopicIfMissing() async throws {
+        let topic = form.topic
         do {
             _ = try await session.cluster.describe(topics: [topic]).topic(topic)
         } catch ClientError.missing {
-            try await producer.send([], to: topic)
+            try await writer.create(topic)
             session.note("topic \"\(topic)\" did not exist and was created")
         }
     }
 
     /// Waits for the lines that were just sent, and says where each went.
-    private func writeReceipts(ofLines numbers: [Int]) async {
-        _ = await producer.flush()
-        for receipt in await producer.takeReceipts() {
-            let line = numbers[receipt.number - 1 - recordsSent]
+    private func writeReceipts(of deliveries: [(line: Int, delivery: Delivery)]) async {
+        _ = await writer.flush()
+        for (line, delivery) in deliveries {
+            guard let receipt = try? await delivery.receipt() else { continue }
+            let partition = TopicPartition(
+                topic: receipt.topic, partition: PartitionIndex(receipt.partition))
+            let offset = receipt.offset.map { Offset($0) }
             if session.usesJSON {
                 var object = JSONObject(session.output)
                 object.add("line", Int64(line))
-                object.add(receipt.partition)
-                object.add("offset", receipt.offset?.rawValue)
+                object.add(partition)
+                object.add("offset", receipt.offset)
                 object.end()
             } else {
-                session.output.write(
-                    "line \(line): \(receipt.partition) offset \(receipt.offset.text)\n")
+                session.output.write("line \(line): \(partition) offset \(offset.text)\n")
             }
         }
         session.output.flush()
@@ -118,13 +117,13 @@ struct ProduceRun {
     // MARK: Complaints
 
     /// What failed so far, said where it is new.
-    private mutating func sayFailures() async -> ProducerReport {
-        let report = await producer.progress
+    private mutating func sayFailures() -> RecordWriter.Report {
+        let report = writer.progress
         say(report)
         return report
     }
 
-    private mutating func say(_ report: ProducerReport) {
+    private mutating func say(_ report: RecordWriter.Report) {
         for (partition, error) in report.failures.sorted(by: { $0.key < $1.key })
         where said.insert(partition).inserted { say(error) }
     }
@@ -135,6 +134,6 @@ struct ProduceRun {
     }
 }
 
-extension ProducerReport {
+extension RecordWriter.Report {
     fileprivate var isUnreachable: Bool { failures.values.contains(where: \.isUnreachable) }
 }

@@ -1,0 +1,269 @@
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+// Taking records, back-pressure and flushing.
+
+extension ProducerMachine {
+    /// A record, and who learns of its result.
+    struct Submission: Sendable {
+        var record: ProducerRecord
+        var timestamp: Timestamp
+        var callback: DeliveryCallback?
+        /// False if the caller receives the result itself.
+        var isWatchedByFlush = true
+    }
+
+    struct Waiter: Sendable {
+        let topic: TopicQueue
+        /// nil if the caller only waits for the topic's metadata.
+        let submission: Submission?
+        let deadline: MonotonicTime
+    }
+
+    struct Flush: Sendable {
+        let id: WaitID
+        /// It waits for the batches up to this one.
+        let serial: Int
+        var remainingRecords: Int
+        var failure: KafkaError?
+    }
+
+    enum Admission: Sendable {
+        case accepted(Delivery)
+        /// A `resume` effect follows.
+        case waiting(WaitID)
+    }
+
+    /// With its framing, a larger record could take a batch beyond the 2 GiB that the format allows.
+    static let recordLimit = 1 << 29
+
+    /// Puts a record into a batch, or queues the caller if that has to wait. The key and the value
+    /// are copied either way, so their memory may be reused after the call.
+    ///
+    /// - Parameter now: not called for a record that fits into an open batch.
+    mutating func append(
+        _ submission: Submission, now: () -> MonotonicTime
+    ) throws(KafkaError) -> Admission {
+        let topic = try topic(named: submission.record.topic)
+        guard topic.count > 0, waitersForRoom.isEmpty, bufferedBytes < limits.bufferBytes else {
+            var copy = submission
+            copy.record.key = submission.record.key?.detached()
+            copy.record.value = submission.record.value?.detached()
+            return .waiting(wait(for: topic, with: copy, now: now()))
+        }
+        let (delivery, hasWork) = try place(submission, in: topic, now: now)
+        if hasWork { advance(now: now()) }
+        return .accepted(delivery)
+    }
+
+    /// The number of a topic's partitions, or 0 if the caller has to `waitForTopic`.
+    mutating func partitionCount(of name: String) throws(KafkaError) -> Int {
+        try topic(named: name).count
+    }
+
+    mutating func waitForTopic(_ name: String, now: MonotonicTime) throws(KafkaError) -> WaitID {
+        wait(for: try topic(named: name), with: nil, now: now)
+    }
+
+    /// Sends everything that was appended, and resumes the caller when all of it is complete.
+    mutating func flush(now: MonotonicTime) -> WaitID {
+        waitCount += 1
+        for partition in active { partition.seal() }
+        flushes.append(
+            Flush(
+                id: waitCount, serial: batchCount, remainingRecords: bufferedRecords,
+                failure: unreported?.error))
+        advance(now: now)
+        return waitCount
+    }
+
+    mutating func finishFlushes() {
+        // A request that adds partitions must not cross the one that ends the transaction.
+        if transaction?.isAdding == true { return }
+        for flush in flushes where flush.remainingRecords == 0 {
+            if let serial = unreported?.serial, serial <= flush.serial { unreported = nil }
+            effects.append(.resume(flush.id, flush.failure.map { .failure($0) } ?? .success(nil)))
+        }
+        flushes.removeAll { $0.remainingRecords == 0 }
+    }
+
+    // MARK: Batching
+
+    private mutating func topic(named name: String) throws(KafkaError) -> TopicQueue {
+        if isClosing { throw .producerClosed }
+        if let lastTopic, lastTopic.name.exact == name.exact { return lastTopic }
+        guard (1...249).contains(name.utf8.count) else {
+            throw KafkaError(.invalidArgument, "the name of a topic has 1 to 249 characters")
+        }
+        let topic = topics[name] ?? TopicQueue(name)
+        if topics.updateValue(topic, forKey: name.exact) == nil { topicList.append(topic) }
+        lastTopic = topic
+        return topic
+    }
+
+    /// - Returns: also whether `advance` may now have something to do.
+    private mutating func place(
+        _ submission: Submission, in topic: TopicQueue, now: () -> MonotonicTime
+    ) throws(KafkaError) -> (Delivery, hasWork: Bool) {
+        let size = submission.record.sizeLimit
+        guard size <= Self.recordLimit else { throw .recordTooLarge(size) }
+        let previous = topic.partitions[topic.cursor]
+        let partition = try partition(for: submission.record, size: size, in: topic)
+        if let open = partition.open, open.sizeInBytes + size > limits.batchBytes {
+            partition.seal()
+        }
+        let isFirst = partition.open == nil
+        let batch = partition.open ?? beginBatch(in: partition, for: size, now: now())
+        collectHeaders(of: submission.record)
+        bufferedBytes += batch.append(
+            timestamp: submission.timestamp, key: submission.record.key?.bytes,
+            value: submission.record.value?.bytes, headers: headers, callback: submission.callback)
+        bufferedRecords += 1
+        if submission.isWatchedByFlush { batch.isWatchedByFlush = true }
+        let isFull = batch.sizeInBytes >= limits.batchBytes
+        if isFull { partition.seal() }
+        let delivery = Delivery(
+            batch.outcome, index: batch.count - 1, timestamp: submission.timestamp)
+        return (delivery, (isFirst || isFull) && (hasWork(partition) || hasWork(previous)))
+    }
+
+    private mutating func collectHeaders(of record: ProducerRecord) {
+        if !headers.isEmpty { headers.removeAll(keepingCapacity: true) }
+        for (index, header) in record.headers.enumerated() {
+            if index == headerNames.count { headerNames.append(("", .empty)) }
+            if headerNames[index].text != header.name.exact {
+                headerNames[index] = (header.name.exact, Bytes(header.name))
+            }
+            headers.append(RecordHeader(key: headerNames[index].bytes, value: header.value?.bytes))
+        }
+        if !record.rawHeaders.isEmpty { headers += record.rawHeaders }
+    }
+
+    /// Whether a partition has something to do before its timer or a response comes.
+    private func hasWork(_ partition: PartitionQueue) -> Bool {
+        guard let batch = partition.candidate else { return false }
+        guard let leader = partition.leader else { return !partition.topic.needsLookup }
+        if limits.isIdempotent, identity == nil { return !isRequestingIdentity }
+        if needsAdding(partition) { return transaction?.isAdding == false }
+        return (batch !== partition.open || limits.lingerMilliseconds == 0)
+            && callsByBroker[leader, default: 0] < limits.requestsInFlight
+    }
+
+    private func partition(
+        for record: ProducerRecord, size: Int, in topic: TopicQueue
+    ) throws(KafkaError) -> PartitionQueue {
+        var given = record.partition
+        if given == nil, case .fixed(let index) = limits.placement { given = index }
+        if let index = given {
+            guard (0..<topic.count).contains(Int(index)) else {
+                let missing = TopicPartition(
+                    topic: topic.name, partition: PartitionIndex(index))
+                throw .delivery(.missing(.partition(missing)), isDefinite: true)
+            }
+            return topic.partitions[Int(index)]
+        }
+        switch (limits.placement, record.key) {
+        case (.roundRobin, _): return topic.nextInTurn()
+        case (.murmur2, let key?): return topic.partitions[key.bytes.partition(among: topic.count)]
+        // librdkafka treats an empty key as no key.
+        case (.crc32, let key?) where !key.bytes.isEmpty:
+            return topic.partitions[Int(key.bytes.crc32) % topic.count]
+        default: return topic.sticky(for: size, batchBytes: limits.batchBytes)
+        }
+    }
+
+    private mutating func beginBatch(
+        in partition: PartitionQueue, for size: Int, now: MonotonicTime
+    ) -> ProducerBatch {
+        // Reserving the size of the last batch avoids growing, but must leave room for others.
+        let guess = min(
+            partition.lastBatchBytes + partition.lastBatchBytes / 8, limits.batchBytes,
+            (limits.bufferBytes - bufferedBytes) / 16)
+        batchCount += 1
+        let batch = ProducerBatch(
+            serial: batchCount, created: now, outcome: BatchOutcome(partition.id),
+            format: limits.format, capacity: max(guess, RecordBatchHeader.size + size))
+        bufferedBytes += batch.reservedBytes
+        partition.unsent.append(batch)
+        partition.open = batch
+        partition.topic.wasUsed = true
+        if !partition.isActive { active.append(partition) }
+        partition.isActive = true
+        if limits.lingerMilliseconds > 0 {
+            wake(at: now.adding(milliseconds: limits.lingerMilliseconds))
+        }
+        return batch
+    }
+
+    // MARK: Waiting
+
+    private mutating func wait(
+        for topic: TopicQueue, with submission: Submission?, now: MonotonicTime
+    ) -> WaitID {
+        waitCount += 1
+        waiters[waitCount] = Waiter(
+            topic: topic, submission: submission,
+            deadline: now.adding(milliseconds: limits.blockMilliseconds))
+        waitersByAge.append(waitCount)
+        enqueue(waitCount, for: topic)
+        advance(now: now)
+        return waitCount
+    }
+
+    /// Queues a waiter for the next thing that it needs: the topic's metadata, then room.
+    mutating func enqueue(_ id: WaitID, for topic: TopicQueue) {
+        guard let waiter = waiters[id] else { return }
+        if topic.count == 0 {
+            topic.waiters.append(id)
+            topic.needsLookup = true
+        } else if waiter.submission == nil {
+            resume(id, with: .success(nil))
+        } else {
+            waitersForRoom.append(id)
+        }
+    }
+
+    /// Gives free room to the callers that have waited longest, and fails those whose time is up.
+    mutating func admitWaiters(now: MonotonicTime) {
+        while let id = waitersForRoom.first {
+            if let waiter = waiters[id], let submission = waiter.submission {
+                guard bufferedBytes < limits.bufferBytes else { break }
+                if waiter.topic.count == 0 {
+                    enqueue(id, for: waiter.topic)
+                } else {
+                    do {
+                        let (delivery, _) = try place(submission, in: waiter.topic) { now }
+                        resume(id, with: .success(delivery))
+                    } catch {
+                        resume(id, with: .failure(error))
+                    }
+                }
+            }
+            waitersForRoom.popFirst()
+        }
+        while let id = waitersByAge.first {
+            if let waiter = waiters[id] {
+                guard waiter.deadline <= now else { break }
+                resume(id, with: .failure(timeout(of: waiter)))
+            }
+            waitersByAge.popFirst()
+        }
+    }
+
+    private func timeout(of waiter: Waiter) -> KafkaError {
+        guard waiter.topic.count == 0 else {
+            return .bufferFull(limits.bufferBytes, milliseconds: limits.blockMilliseconds)
+        }
+        let silence = ClientError.noTimeLeft(
+            request: "Produce", address: "topic \"\(waiter.topic.name)\"")
+        return .delivery(waiter.topic.lastError ?? silence, isDefinite: true)
+    }
+
+    mutating func resume(_ id: WaitID, with result: Result<Delivery?, any Error>) {
+        if waiters.removeValue(forKey: id) != nil { effects.append(.resume(id, result)) }
+    }
+
+    mutating func failWaiters(with error: KafkaError) {
+        while let id = waitersByAge.popFirst() { resume(id, with: .failure(error)) }
+    }
+}

@@ -1,0 +1,189 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import Synchronization
+
+/// Drives a `ProducerMachine`: gives it the time and the events, and carries out its effects.
+///
+/// Callers and the event loop step the machine under one lock. One task carries out the effects in
+/// order, so callbacks never run under the lock or on the event loop. Its tasks end with the cluster.
+final class Producer: KafkaPart {
+    struct State: ~Copyable {
+        var machine: ProducerMachine
+        var promises: [ProducerMachine.WaitID: Promise<Delivery?>] = [:]
+        var scratch = ScratchSpace()
+        /// Whether the task that carries out effects has been told that there are some.
+        var isSignalled = false
+        /// Whether that task has ended.
+        var isStopped = false
+
+        mutating func promise(for id: ProducerMachine.WaitID) -> Wait {
+            let wait = Wait(id: id, promise: Promise())
+            promises[id] = wait.promise
+            return wait
+        }
+    }
+
+    struct Wait: Sendable {
+        let id: ProducerMachine.WaitID
+        let promise: Promise<Delivery?>
+    }
+
+    /// `@unchecked Sendable`: `token` is touched on the loop's thread only.
+    private final class Timer: @unchecked Sendable { var token: TimerToken? }
+
+    let cluster: Cluster
+    let interceptors: [any ProducerInterceptor]
+    /// The closure of a custom partitioner.
+    let choosePartition: (@Sendable (ProducerRecord, Int) -> Int)?
+    private let coordinator: TransactionChannel?
+    private let meters: ProducerMeters
+    private let state: Mutex<State>
+    private let signal: AsyncStream<Void>.Continuation
+    private let timer = Timer()
+
+    /// - Parameter coordinator: makes the producer transactional.
+    init(
+        _ cluster: Cluster, _ settings: ProducerSettings, coordinator: TransactionChannel? = nil
+    ) throws {
+        try settings.validate()
+        self.cluster = cluster
+        self.coordinator = coordinator
+        interceptors = settings.interceptors
+        choosePartition =
+            if case .custom(let choose) = settings.partitioner.rule { choose } else { nil }
+        meters = ProducerMeters(cluster.meters)
+        let limits = ProducerLimits(
+            settings, cluster.configuration, transactionalID: coordinator?.transactionalID,
+            seed: cluster.world.random.next())
+        state = Mutex(State(machine: ProducerMachine(limits)))
+        let (signals, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        self.signal = signal
+        guard cluster.tasks.start({ await self.run(signals) }) != nil else {
+            throw KafkaError.producerClosed
+        }
+        cluster.meters.setGauges(of: ObjectIdentifier(self)) { [weak self] in
+            self?.withState { $0.machine.gauges } ?? []
+        }
+    }
+
+    /// Runs `body` under the lock, and has the effects that it leaves carried out.
+    @inline(__always)
+    func withState<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
+        try state.withLock { state in
+            defer {
+                if !state.isSignalled, !state.machine.effects.isEmpty {
+                    state.isSignalled = true
+                    signal.yield()
+                }
+            }
+            return try body(&state)
+        }
+    }
+
+    func step(_ event: ProducerMachine.Event) {
+        withState { $0.machine.step(event, now: cluster.clock.monotonic()) }
+    }
+
+    /// Cancellation goes through the machine, which alone knows whether it has taken the record.
+    func value(of wait: Wait) async throws -> Delivery? {
+        try await withTaskCancellationHandler {
+            try await withCheckedThrowingContinuation { waiting in
+                wait.promise.observe { waiting.resume(with: $0) }
+            }
+        } onCancel: {
+            step(.cancelled(wait.id))
+        }
+    }
+
+    func flush() async throws {
+        let wait = try withState { state in
+            if state.isStopped { throw KafkaError.producerClosed }
+            return state.promise(for: state.machine.flush(now: cluster.clock.monotonic()))
+        }
+        _ = try await value(of: wait)
+    }
+
+    func close(by deadline: MonotonicTime) async throws {
+        step(.closing)
+        defer { step(.closed) }
+        try await flush()
+    }
+
+    // MARK: Effects
+
+    private func run(_ signals: AsyncStream<Void>) async {
+        var senders: [BrokerID: BrokerSender] = [:]
+        for await _ in signals { carryOutEffects(&senders) }
+        withState { state in
+            state.isStopped = true
+            state.machine.step(.closed, now: cluster.clock.monotonic())
+        }
+        carryOutEffects(&senders)
+    }
+
+    private func carryOutEffects(_ senders: inout [BrokerID: BrokerSender]) {
+        let (effects, statistics) = withState { state in
+            state.isSignalled = false
+            return (
+                exchange(&state.machine.effects, with: []),
+                exchange(&state.machine.statistics, with: ProducerStatistics())
+            )
+        }
+        meters.record(statistics)
+        for effect in effects {
+            switch effect {
+            case .send(let call):
+                let sender =
+                    senders[call.broker]
+                    ?? BrokerSender(call.broker, cluster, meters) { [weak self] in
+                        self?.step(.produced(call: $0, $1))
+                    }
+                senders[call.broker] = sender
+                sender.send(call)
+            case .complete(let batch, let result):
+                if case .failure = result { meters.errors.record(batch.count) }
+                for interceptor in interceptors {
+                    interceptor.didComplete(batch.report(of: result))
+                }
+                batch.complete(with: result)
+            case .resume(let id, let result):
+                withState { $0.promises.removeValue(forKey: id) }?.finish(result)
+            case .wake(let time):
+                let loop = cluster.timers.loop
+                loop.execute { [self] in
+                    timer.token.map(loop.cancel)
+                    timer.token = loop.schedule(at: time) { self.step(.timer) }
+                }
+            case .lookUp(let topics, let mayCreate):
+                cluster.tasks.start { await self.lookUp(topics, mayCreate: mayCreate) }
+            case .requestIdentity:
+                cluster.tasks.start {
+                    await self.step(.identity(self.cluster.newProducerIdentity()))
+                }
+            case .addPartitions(let partitions, let number):
+                cluster.tasks.start { [self] in
+                    let error = await coordinator?.add(partitions)
+                    step(.partitionsAdded(partitions, transaction: number, error))
+                }
+            }
+        }
+    }
+
+    private func lookUp(_ topics: [String], mayCreate: Bool) async {
+        do {
+            let response = try await cluster.metadata(
+                of: topics, creating: mayCreate, by: cluster.deadline)
+            step(.metadata(topics: topics, .success(ClusterMetadata(response))))
+        } catch {
+            step(.metadata(topics: topics, .failure(ClientError(wrapping: error))))
+        }
+    }
+}
+
+extension ClientError {
+    /// The tasks of a client are cancelled only when it closes.
+    init(wrapping error: any Error) {
+        self =
+            error as? ClientError ?? (error is CancellationError ? .closed : .invalid("\(error)"))
+    }
+}
