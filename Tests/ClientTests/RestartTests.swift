@@ -43,16 +43,20 @@ struct RestartTests {
         let broker = try TestBroker(port: LoopbackPort.free())
         try await withCluster(broker.endpoint) { cluster in
             let kafka = cluster.kafka()
-            let consumer = Consumer(cluster, ConsumerConfiguration())
-            await consumer.assign([partition: .zero])
             var seen: [String?] = []
-            for round in 0..<3 {
-                if round > 0 {
-                    seen += try await withOutage(of: broker) { try await consumer.values() }
+            let start = [KafkaPartition(partition): ReadStart.offset(0)]
+            _ = try await cluster.topic("t", creating: true)
+            try await kafka.read(start, key: .optional(.bytes), value: .optional(.utf8)) {
+                records in
+                for round in 0..<3 {
+                    if round > 0 { try await withOutage(of: broker) {} }
+                    try await enqueue(round * 10..<round * 10 + 10, with: kafka)
+                    try await kafka.flush()
+                    for try await record in records {
+                        seen.append(try record.value)
+                        if seen.count == round * 10 + 10 { break }
+                    }
                 }
-                try await enqueue(round * 10..<round * 10 + 10, with: kafka)
-                try await kafka.flush()
-                while seen.count < round * 10 + 10 { seen += try await consumer.values() }
             }
             #expect(seen == values(0..<30))
         }
@@ -77,10 +81,10 @@ struct RestartTests {
 
             let end = try await Admin(cluster).offsets(of: [partition], at: .latest)
             #expect(try end[partition]?.get() == Offset(2000))
-            let consumer = Consumer(cluster, ConsumerConfiguration())
-            await consumer.assign([partition: .zero])
             var seen: [String?] = []
-            while seen.count < 2000 { seen += try await consumer.values() }
+            try await kafka.read(KafkaTopic("t"), until: .end) { records in
+                for try await record in records { seen.append(record.rawValue?.string) }
+            }
             #expect(seen == values(0..<2000))
         }
     }

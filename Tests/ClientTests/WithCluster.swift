@@ -1,6 +1,5 @@
 import ApusNetworking
 import ApusPrimitives
-import ApusRecordFormat
 import Testing
 
 @testable import ApusClient
@@ -42,14 +41,3 @@ func until(_ condition: () async -> Bool) async throws {
 }
 
 struct NeverHappened: Error {}
-
-extension Consumer {
-    /// The values that one poll brings.
-    func values() async throws -> [String?] {
-        var values: [String?] = []
-        for var records in try await poll() {
-            while let record = try records.next() { values.append(record.value?.text) }
-        }
-        return values
-    }
-}

@@ -116,13 +116,19 @@ struct ConsumeCommand: ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let topics = try await matchingTopics(session.cluster)
         if let membership { return try await membership.run(topics.map(\.name), session) }
-        var read = try await PartitionRead(
+        return try await PartitionRead.with(
             topics.flatMap(selectedPartitions), from: start, follows: follows || needsLimit,
-            readsCommitted: readsCommitted, session.admin)
+            readsCommitted: readsCommitted, session.admin
+        ) { try await print(&$0, session) }
+    }
+
+    private func print(_ read: inout PartitionRead, _ session: ClusterSession) async throws
+        -> ExitCode
+    {
         read.mergesByTime = mergesByTime
         var shown = 0
         while session.output.isOpen, try await read.fetch() {
-            while let (record, partition) = try read.next() {
+            while let (record, partition) = read.next() {
                 if let sought, !record.contains(sought) { continue }
                 printer.write(record, of: partition, session.output)
                 shown += 1

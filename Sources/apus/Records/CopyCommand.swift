@@ -86,13 +86,20 @@ struct CopyCommand: ClusterCommand {
                 "topic \"\(target)\" has a different number of partitions: records are placed by key"
             )
         }
-        var read = try await PartitionRead(
-            partitions, from: start, follows: follows, readsCommitted: true, session.admin)
+        return try await PartitionRead.with(
+            partitions, from: start, follows: follows, readsCommitted: true, session.admin
+        ) { await copy(&$0, to: cluster, keepsPartitions: keepsPartitions, session) }
+    }
+
+    private func copy(
+        _ read: inout PartitionRead, to cluster: Cluster, keepsPartitions: Bool,
+        _ session: ClusterSession
+    ) async -> ExitCode {
         let writer = RecordWriter(cluster, producer)
         var code = ExitCode.success
         do {
             while writer.progress.failed == 0, try await read.fetch() {
-                while let (record, partition) = try read.next() {
+                while let (record, partition) = read.next() {
                     try await writer.enqueue(
                         ProducerRecord(
                             topic: target, key: record.key, value: record.value,
@@ -102,7 +109,7 @@ struct CopyCommand: ClusterCommand {
                 }
             }
         } catch {
-            code = session.say(error)
+            code = session.say((error as? KafkaError)?.underlying ?? error)
         }
         let report = await writer.flush()
         write(report, session)

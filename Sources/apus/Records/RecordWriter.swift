@@ -68,7 +68,7 @@ struct RecordWriter {
 
 extension KafkaError {
     /// The form that decides the advice and the exit code.
-    fileprivate var underlying: ClientError { cause as? ClientError ?? .invalid(message) }
+    var underlying: ClientError { cause as? ClientError ?? .invalid(message) }
 }
 
 extension ProducerRecord {

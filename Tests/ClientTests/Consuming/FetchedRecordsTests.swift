@@ -4,8 +4,8 @@ import Testing
 
 @testable import ApusClient
 
-@Suite("What a fetch brought is read as a consumer may see it")
-struct ConsumedRecordsTests {
+@Suite("The records of a fetch, as a consumer may see them")
+struct FetchedRecordsTests {
     private let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
 
     private func batch(
@@ -46,12 +46,12 @@ struct ConsumedRecordsTests {
         _ bytes: Bytes, from position: Int64 = 0,
         aborted: [(producer: ProducerID, first: Offset)] = []
     ) throws -> (values: [String], next: Offset) {
-        var records = try ConsumedRecords(
-            partition, from: Offset(position), end: Offset(100), bytes,
+        var records = try FetchedRecords(
+            partition, from: LogPosition(offset: Offset(position)), bytes,
             aborted: AbortedTransactions(aborted))
         var values: [String] = []
-        while let record = try records.next() { values.append(record.value?.text ?? "") }
-        return (values, records.nextOffset)
+        while let record = try records.next() { values.append(record.rawValue?.string ?? "") }
+        return (values, records.end.offset)
     }
 
     @Test("records before the position, and a last batch that was cut off, are left out")
@@ -85,6 +85,50 @@ struct ConsumedRecordsTests {
         #expect(committed.next == Offset(8))
         let all = try read(bytes)
         #expect(all.values == ["open a", "a", "plain", "b", "later a"])
+    }
+
+    @Test("rule 14: aborted transactions are sorted, whatever order the broker lists them in")
+    func unsorted() throws {
+        let bytes = joined([
+            try batch(at: 0, ["a"], producer: 1), try marker(at: 1, producer: 1, isCommit: false),
+            try batch(at: 2, ["plain"]), try batch(at: 3, ["b"], producer: 2),
+            try marker(at: 4, producer: 2, isCommit: false),
+        ])
+        let aborted = [(ProducerID(2), Offset(3)), (ProducerID(1), Offset(0))]
+        #expect(try read(bytes, aborted: aborted).values == ["plain"])
+    }
+
+    @Test("rule 14: an abort marker without data hides nothing")
+    func emptyTransaction() throws {
+        let bytes = joined([
+            try marker(at: 0, producer: 1, isCommit: false), try batch(at: 1, ["a"], producer: 1),
+            try marker(at: 2, producer: 1, isCommit: true),
+        ])
+        #expect(try read(bytes).values == ["a"])
+        #expect(try read(bytes, aborted: [(ProducerID(1), Offset(0))]).values == ["a"])
+    }
+
+    @Test("rule 14: the position advances over control batches and gaps of compaction")
+    func gaps() throws {
+        let bytes = joined([
+            try batch(at: 10, ["a"]), try marker(at: 20, producer: 1, isCommit: true),
+        ])
+        let all = try read(bytes, from: 3)
+        #expect(all.values == ["a"] && all.next == Offset(21))
+        let none = try read(bytes, from: 11)
+        #expect(none.values.isEmpty && none.next == Offset(21))
+    }
+
+    @Test("rule 21: a batch that expands beyond the limit is an error")
+    func bomb() throws {
+        var builder = RecordBatchBuilder(compression: .gzip)
+        builder.append(
+            timestamp: Timestamp(1), key: nil, value: Bytes([UInt8](repeating: 0, count: 5000)))
+        var records = try FetchedRecords(
+            partition, from: LogPosition(offset: .zero), try builder.build(),
+            aborted: AbortedTransactions([]))
+        records.decompressionLimit = 1000
+        #expect(throws: ClientError.self) { try records.next() }
     }
 
     @Test("a batch with a flipped bit is an error, not a record")

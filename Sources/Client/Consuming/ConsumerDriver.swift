@@ -1,0 +1,200 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+internal import Synchronization
+
+/// Runs a `ConsumerMachine` against a cluster: a task for each request and each hook, and one for the
+/// timer. For any thread. The machine is stepped under a lock, and its effects are carried out after
+/// the lock is released.
+final class ConsumerDriver: Sendable {
+    struct State {
+        var machine: ConsumerMachine
+        /// Finished when the loop has reason to ask again.
+        var news: Promise<Void>?
+        /// The machine's `milestones` when the loop last looked.
+        var milestones = 0
+        /// Records handed out since the meter was last told.
+        var handedOut = 0
+        var commits: [Int: Promise<ConsumerFailure?>] = [:]
+        var nextCommit = 0
+        /// Why a commit failed while closing.
+        var closingFailure: ConsumerFailure?
+        var timer = (time: MonotonicTime(nanoseconds: .max), changed: Promise<Void>())
+    }
+
+    let cluster: Cluster
+    let settings: ConsumerSettings
+    let state: Mutex<State>
+    private let hooks: ConsumerHooks
+    private let tasks = TaskSet()
+    private let closed = Promise<Void>()
+    /// Its identity names the connection for joins. The driver's own names those for fetches.
+    private let meters: ConsumerMeters
+
+    init(_ machine: ConsumerMachine, hooks: ConsumerHooks, _ cluster: Cluster) {
+        (self.cluster, self.hooks, settings) = (cluster, hooks, machine.settings)
+        state = Mutex(State(machine: machine))
+        meters = ConsumerMeters(cluster.meters)
+    }
+
+    func start() {
+        cluster.meters.setGauges(of: ObjectIdentifier(self)) { [self] in
+            state.withLock { state in
+                meters.countRecords(&state.handedOut)
+                return ConsumerMeters.gauges(of: state.machine)
+            }
+        }
+        tasks.start { await self.runTimer() }
+        handle(.timer)
+    }
+
+    /// Revokes, commits and leaves, even in a cancelled task. Returns why the last commit failed.
+    func close(within timeout: Duration) async -> ConsumerFailure? {
+        let deadline = cluster.clock.monotonic().adding(timeout)
+        step { state, _ in state.machine.close() }
+        await Task {
+            _ = try? await cluster.timers.wait(for: closed, until: deadline)
+            step { state, _ in state.machine.abort() }
+            await tasks.close()
+            await cluster.hangUp(of: ObjectIdentifier(self))
+            await cluster.hangUp(of: ObjectIdentifier(meters))
+        }.value
+        cluster.meters.setGauges(of: ObjectIdentifier(self), nil)
+        return state.withLock { $0.closingFailure }
+    }
+
+    // MARK: Stepping
+
+    private func handle(_ event: ConsumerEvent) {
+        step { state, now in state.machine.handle(event, now: now) }
+    }
+
+    /// Changes the machine, lets it advance, and carries out its effects.
+    func step(_ change: (inout State, MonotonicTime) -> Void) {
+        var wakeUps: [Promise<Void>] = []
+        let effects = state.withLock { state in
+            let now = cluster.clock.monotonic()
+            change(&state, now)
+            if let time = state.machine.advance(now: now), time < state.timer.time {
+                wakeUps.append(state.timer.changed)
+                state.timer = (time, Promise())
+            }
+            if let news = state.news,
+                state.machine.hasNews || state.milestones != state.machine.milestones
+            {
+                wakeUps.append(news)
+                state.news = nil
+            }
+            if state.machine.isClosed { wakeUps.append(closed) }
+            for case .commitFailed(let failure) in state.machine.effects
+            where !state.machine.isRunning {
+                state.closingFailure = failure
+            }
+            meters.countRecords(&state.handedOut)
+            defer { state.machine.effects = [] }
+            return state.machine.effects
+        }
+        for effect in effects { carryOut(effect) }
+        for promise in wakeUps { promise.succeed() }
+    }
+
+    private func runTimer() async {
+        while true {
+            let timer = state.withLock { $0.timer }
+            do {
+                if try await cluster.timers.wait(for: timer.changed, until: timer.time) != nil {
+                    continue
+                }
+            } catch {
+                // The consumer or its client has been closed.
+                return step { state, _ in state.machine.abort() }
+            }
+            step { state, _ in state.timer.time = MonotonicTime(nanoseconds: .max) }
+        }
+    }
+
+    // MARK: Effects
+
+    private func carryOut(_ effect: ConsumerEffect) {
+        switch effect {
+        case .loadMetadata(let names):
+            tasks.start { [self] in
+                let result = await Self.attempt {
+                    ClusterMetadata(try await cluster.metadata(of: names, by: cluster.deadline))
+                }
+                handle(.metadata(result))
+            }
+        case .findCoordinator:
+            let group = state.withLock { $0.machine.group?.id ?? "" }
+            tasks.start { [self] in
+                let result = await Self.attempt {
+                    let found = try await cluster.coordinators(of: [group], by: cluster.deadline)
+                    return try (found[group] ?? .failure(.omitted("group \"\(group)\""))).get()
+                }
+                handle(.coordinator(result))
+            }
+        case .call(let call):
+            tasks.start { [self] in
+                let start = cluster.clock.monotonic()
+                let outcome = await Self.attempt { try await send(call.request, call) }
+                if case .success(let response) = outcome { meters.count(response, since: start) }
+                handle(.response(call.purpose, outcome))
+            }
+        case .runHook(let step, let partitions): runHook(step, partitions)
+        case .commitEnded(let number, let failure):
+            state.withLock { $0.commits.removeValue(forKey: number) }?.finish(.success(failure))
+        case .commitFailed(let failure):
+            let error = KafkaError(failure)
+            cluster.events.post(.commitFailed, .warning, "a commit failed: \(error)")
+            hooks.commitFailed?(error)
+        case .dataLost(let loss):
+            cluster.events.post(.dataLost, .error, loss.description)
+            hooks.dataLost?(loss)
+        }
+    }
+
+    private func send(
+        _ request: some RequestMessage, _ call: BrokerCall
+    ) async throws -> any ResponseMessage {
+        let purpose: Cluster.Purpose =
+            switch call.purpose {
+            case .partitions: .dedicated(ObjectIdentifier(self))
+            case .membership where call.patience > 0: .dedicated(ObjectIdentifier(meters))
+            default: .shared
+            }
+        let deadline = cluster.deadline
+        let connection = try await cluster.connection(to: call.broker, for: purpose, by: deadline)
+        return try await connection.call(
+            request, atMost: call.versionLimit, by: deadline.adding(milliseconds: call.patience),
+            patience: call.patience)
+    }
+
+    private func runHook(_ step: RebalanceStep, _ partitions: [TopicPartition]) {
+        let hook =
+            switch step {
+            case .assigned: hooks.assigned
+            case .revoked: hooks.revoked
+            case .lost: hooks.lost
+            }
+        if step == .assigned { cluster.meters.rate("rebalance").record() }
+        cluster.events.post(
+            .rebalance, step == .lost ? .warning : .info,
+            "\(step): \(partitions.isEmpty ? "no new partitions" : partitions.firstFew)")
+        tasks.start { [self] in
+            let consumer = KafkaConsumer(driver: self)
+            await hook?(
+                PartitionChange(partitions: partitions.map(KafkaPartition.init), consumer: consumer)
+            )
+            handle(.hookReturned)
+        }
+    }
+
+    private static func attempt<Value>(
+        _ work: () async throws -> Value
+    ) async -> Result<Value, ClientError> {
+        do { return .success(try await work()) } catch {
+            if error is CancellationError { return .failure(.closed) }
+            return .failure(
+                error as? ClientError ?? .connectionLost(address: "a broker", reason: "\(error)"))
+        }
+    }
+}

@@ -1,0 +1,73 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// What happens to a `ConsumerMachine`, apart from the program's calls.
+enum ConsumerEvent: Sendable {
+    /// The time that the machine asked for has come.
+    case timer
+    case metadata(Result<ClusterMetadata, ClientError>)
+    case coordinator(Result<BrokerID, ClientError>)
+    case response(BrokerCall.Purpose, BrokerCall.Outcome)
+    case hookReturned
+}
+
+/// What a `ConsumerMachine` asks its driver to do. Each of the first four leads to one event.
+enum ConsumerEffect: Sendable {
+    /// nil for all topics.
+    case loadMetadata([String]?)
+    case findCoordinator
+    case call(BrokerCall)
+    case runHook(RebalanceStep, [TopicPartition])
+    /// Ends the wait of the caller that was given this number.
+    case commitEnded(Int, ConsumerFailure?)
+    /// A commit for which nobody waits has failed.
+    case commitFailed(ConsumerFailure)
+    case dataLost(DataLoss)
+}
+
+enum RebalanceStep: Sendable {
+    case assigned, revoked, lost
+}
+
+/// One request to one broker.
+struct BrokerCall: Sendable {
+    typealias Outcome = Result<any ResponseMessage, ClientError>
+
+    /// At most one call of each purpose is in flight.
+    enum Purpose: Hashable, Sendable {
+        case partitions(BrokerID)
+        case endSession(BrokerID)
+        /// Numbered, so that the response to an abandoned call is recognised.
+        case membership(Int)
+        case commit
+        case committedOffsets
+        case leave
+    }
+
+    let purpose: Purpose
+    let broker: BrokerID
+    let request: any RequestMessage
+    var versionLimit = Int16.max
+    /// How many milliseconds the broker may hold the request. Such a call needs a connection of its
+    /// own, because responses come in the order of requests.
+    var patience: Int64 = 0
+}
+
+/// Why the loop cannot go on, or why a commit failed.
+enum ConsumerFailure: Error, Sendable {
+    case outOfRange(TopicPartition, Offset)
+    case noCommittedOffset(TopicPartition)
+    case notAssigned(TopicPartition)
+    /// The group has gone on without this member.
+    case rebalanced(ClientError?)
+    /// The fetched bytes cannot be read.
+    case damaged(ClientError)
+    case other(ClientError)
+}
+
+extension ClientError {
+    /// A response leaves out something that the request named.
+    static func omitted(_ subject: String) -> ClientError {
+        .refused(.networkException, subject, reason: "missing from the response")
+    }
+}

@@ -1,0 +1,253 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Fetcher {
+    mutating func received(
+        _ outcome: BrokerCall.Outcome, from broker: BrokerID, now: MonotonicTime,
+        into effects: inout [ConsumerEffect]
+    ) {
+        guard var flight = links[broker]?.flight.take() else { return }
+        var failure: ClientError?
+        switch outcome {
+        case .success(let response as FetchResponse):
+            return fetched(response, flight, from: broker, now: now, into: &effects)
+        case .success(let response as ListOffsetsResponse):
+            lookedUp(response, &flight, now: now, into: &effects)
+        case .success(let response as OffsetForLeaderEpochResponse):
+            validated(response, &flight, now: now, into: &effects)
+        case .success: break
+        case .failure(.unsupported) where flight.kind == .validation:
+            for place in claimAll(flight) {
+                readers[place].validatedEpoch = readers[place].leaderEpoch
+            }
+            return
+        case .failure(let error):
+            if flight.kind == .fetch { links[broker]?.session.restart() }
+            failure = error
+        }
+        for place in claimAll(flight) {
+            failed(place, failure ?? .omitted("partition \(readers[place].partition)"), now: now)
+        }
+    }
+
+    /// The reader that a part of a response is for. nil if it was not asked for, was already
+    /// answered, or has moved on since.
+    private func claim(_ partition: TopicPartition, _ flight: inout Flight) -> Int? {
+        guard let asked = flight.asked.removeValue(forKey: partition),
+            let place = places[partition],
+            readers[place].version == asked.version,
+            readers[place].fetchPosition.offset == asked.offset
+        else { return nil }
+        if case .failed = readers[place].state { return nil }
+        return place
+    }
+
+    private func claimAll(_ flight: Flight) -> [Int] {
+        var flight = flight
+        return Array(flight.asked.keys).compactMap { claim($0, &flight) }.sorted()
+    }
+
+    // MARK: ListOffsets
+
+    private mutating func lookedUp(
+        _ response: ListOffsetsResponse, _ flight: inout Flight, now: MonotonicTime,
+        into effects: inout [ConsumerEffect]
+    ) {
+        for topic in response.topics {
+            for part in topic.partitions {
+                let partition = TopicPartition(topic.name, part.partitionIndex)
+                guard let place = claim(partition, &flight) else { continue }
+                if let error = ClientError(part.errorCode, "partition \(partition)") {
+                    failed(place, error, now: now)
+                    continue
+                }
+                // Version 0 gives a list.
+                let offset = Offset(part.oldStyleOffsets.first ?? part.offset)
+                let found = LogPosition(offset: offset, epoch: LeaderEpoch(part.leaderEpoch))
+                guard let found = offset < .zero ? readers[place].endBeforeLookup : found else {
+                    failed(place, .refused(.offsetNotAvailable, "partition \(partition)"), now: now)
+                    continue
+                }
+                resolve(place, to: found, into: &effects)
+            }
+        }
+    }
+
+    private mutating func resolve(
+        _ place: Int, to found: LogPosition, into effects: inout [ConsumerEffect]
+    ) {
+        let partition = readers[place].partition
+        defer { if readers[place].isFinished { finishes += 1 } }
+        guard readers[place].end != nil else {
+            (readers[place].end, ends[partition]) = (found.offset, found.offset)
+            return
+        }
+        guard case .lookingUp(let kind) = readers[place].state else { return }
+        if case .time = kind, readers[place].endBeforeLookup == nil {
+            readers[place].endBeforeLookup = found
+            return
+        }
+        readers[place].begin(at: found)
+        readers[place].validatedEpoch = readers[place].leaderEpoch
+        readers[place].isInRange = true
+        if let (kind, offset) = readers[place].lost.take() {
+            let loss = DataLoss(
+                kind: kind, partition: partition, offset: offset, resumeOffset: found.offset)
+            effects.append(.dataLost(loss))
+        }
+    }
+
+    // MARK: OffsetForLeaderEpoch
+
+    private mutating func validated(
+        _ response: OffsetForLeaderEpochResponse, _ flight: inout Flight, now: MonotonicTime,
+        into effects: inout [ConsumerEffect]
+    ) {
+        for topic in response.topics {
+            for part in topic.partitions {
+                let partition = TopicPartition(topic.topic, part.partition)
+                guard let place = claim(partition, &flight) else { continue }
+                let end = Offset(part.endOffset)
+                if let error = ClientError(part.errorCode, "partition \(partition)") {
+                    failed(place, error, now: now)
+                } else if end < .zero || part.leaderEpoch < 0
+                    || end >= readers[place].fetchPosition.offset
+                {
+                    // A leader that does not know the epoch reports no loss.
+                    readers[place].validatedEpoch = readers[place].leaderEpoch
+                } else if let position = readers[place].position, position.offset > end {
+                    restart(place, .fetching)
+                    readers[place].begin(
+                        at: LogPosition(offset: end, epoch: LeaderEpoch(part.leaderEpoch)))
+                    readers[place].validatedEpoch = readers[place].leaderEpoch
+                    if readers[place].done?.offset ?? .none > end {
+                        readers[place].done = readers[place].position
+                    }
+                    let loss = DataLoss(
+                        kind: .truncated, partition: partition, offset: position.offset,
+                        resumeOffset: end)
+                    effects.append(.dataLost(loss))
+                } else {
+                    // The program has not seen the records that are gone.
+                    let serial = nextSerial()
+                    readers[place].dropBuffer(serial: serial)
+                }
+            }
+        }
+    }
+
+    // MARK: Fetch
+
+    private mutating func fetched(
+        _ response: FetchResponse, _ flight: Flight, from broker: BrokerID, now: MonotonicTime,
+        into effects: inout [ConsumerEffect]
+    ) {
+        var flight = flight
+        links[broker]?.session.received(response)
+        links[broker]?.quietUntil = flight.sentAt.adding(
+            milliseconds: max(min(settings.fetchMaxWait.milliseconds, 20), 1))
+        if let error = ClientError(response.errorCode, "fetch from broker \(broker)") {
+            if error.isRefusal(.fetchSessionIdNotFound)
+                || error.isRefusal(.invalidFetchSessionEpoch)
+            {
+                return
+            }
+            for place in claimAll(flight) { failed(place, error, now: now) }
+            return
+        }
+        var names: [TopicID: String] = [:]
+        for reader in readers { names[reader.topicID] = reader.partition.topic }
+        for topic in response.responses {
+            guard let name = topic.topic.isEmpty ? names[topic.topicId] : topic.topic else {
+                continue
+            }
+            for part in topic.partitions {
+                guard let place = claim(TopicPartition(name, part.partitionIndex), &flight) else {
+                    continue
+                }
+                if part.errorCode != 0 {
+                    refused(place, part, by: broker, now: now, into: &effects)
+                } else if store(part, in: place, from: broker, now: now) {
+                    links[broker]?.quietUntil = nil
+                }
+            }
+        }
+        // Within a session, a broker leaves out the partitions that have nothing new.
+        for place in claimAll(flight) { accepted(place) }
+    }
+
+    private mutating func accepted(_ place: Int) {
+        readers[place].backoff = Backoff()
+        if readers[place].isInRange { return }
+        readers[place].isInRange = true
+        if readers[place].isFinished { finishes += 1 }
+    }
+
+    /// Returns true if there were records.
+    private mutating func store(
+        _ part: FetchResponse.PartitionData, in place: Int, from broker: BrokerID,
+        now: MonotonicTime
+    ) -> Bool {
+        let isStable = settings.readsCommitted && part.lastStableOffset >= 0
+        let logEnd = Offset(isStable ? part.lastStableOffset : part.highWatermark)
+        if logEnd >= .zero { readers[place].logEnd = logEnd }
+        if part.preferredReadReplica >= 0, part.preferredReadReplica != broker.rawValue {
+            let until = now.adding(milliseconds: settings.metadataInterval.milliseconds)
+            readers[place].replica = (BrokerID(part.preferredReadReplica), until)
+            return false
+        }
+        accepted(place)
+        guard case .bytes(let bytes)? = part.records, !bytes.isEmpty, !readers[place].isFinished
+        else { return false }
+        let aborted = settings.readsCommitted ? part.abortedTransactions ?? [] : []
+        do {
+            var records = try FetchedRecords(
+                readers[place].partition, from: readers[place].fetchPosition, bytes,
+                aborted: AbortedTransactions(
+                    aborted.map { (ProducerID($0.producerId), Offset($0.firstOffset)) }))
+            (records.topicID, records.lease) = (readers[place].topicID, readers[place].lease)
+            records.verifiesChecksums = settings.verifiesChecksums
+            records.decompressionLimit = settings.maxDecompressedBytes
+            readers[place].fetchPosition = records.end
+            readers[place].bufferedBytes += records.size
+            readers[place].queued.append(records)
+            return true
+        } catch {
+            readers[place].state = .failed(.damaged(error))
+            return false
+        }
+    }
+
+    private mutating func refused(
+        _ place: Int, _ part: FetchResponse.PartitionData, by broker: BrokerID, now: MonotonicTime,
+        into effects: inout [ConsumerEffect]
+    ) {
+        let partition = readers[place].partition
+        let hint = part.currentLeader
+        if part.errorCode == ErrorCode.offsetOutOfRange.rawValue {
+            outOfRange(place, isFromLeader: broker == readers[place].leader, now: now)
+        } else if hint.leaderId >= 0, LeaderEpoch(hint.leaderEpoch) > readers[place].leaderEpoch {
+            // The response names the new leader, so metadata is not needed (KIP-951).
+            setLeader(BrokerID(hint.leaderId), epoch: LeaderEpoch(hint.leaderEpoch), of: place)
+        } else if let error = ClientError(part.errorCode, "partition \(partition)") {
+            failed(place, error, now: now)
+        }
+    }
+
+    private mutating func outOfRange(_ place: Int, isFromLeader: Bool, now: MonotonicTime) {
+        let offset = readers[place].fetchPosition.offset
+        if !isFromLeader {
+            // A follower may only be behind.
+            readers[place].replica = nil
+            readers[place].backoff.failed(at: now, settings)
+        } else if readers[place].hasBuffer {
+            readers[place].state = .draining
+        } else if settings.resetsOutOfRange, let start = settings.start?.kind, !start.isOffset {
+            restart(place, .lookingUp(start))
+            readers[place].lost = (.outOfRange, offset)
+            readers[place].backoff.failed(at: now, settings)
+        } else {
+            readers[place].state = .failed(.outOfRange(readers[place].partition, offset))
+        }
+    }
+}

@@ -1,0 +1,191 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+// Committing offsets, and reading those that were committed.
+
+extension GroupLink {
+    /// From version 10 on, topics are named by id.
+    private static let versionLimit: Int16 = 9
+
+    mutating func advanceOffsets(
+        _ fetcher: Fetcher, _ wake: inout WakeUpTime, into effects: inout [ConsumerEffect]
+    ) {
+        while commits.sentIn == nil, coordinator == nil || metadata == nil,
+            let first = commits.commits.first,
+            wake.isDue(first.deadline)
+        {
+            let error = ClientError.refused(.coordinatorNotAvailable, "commit of group \"\(id)\"")
+            commits.end(.other(error), into: &effects)
+        }
+        guard let coordinator else { return }
+        if let metadata, wake.isDue(commits.backoff.retryAt),
+            let request = commits.send(as: metadata)
+        {
+            let call = BrokerCall(
+                purpose: .commit, broker: coordinator, request: request,
+                versionLimit: Self.versionLimit)
+            effects.append(.call(call))
+        }
+        guard offsetsAsked == nil, commits.sentIn == nil else { return }
+        let waiting = fetcher.readers.filter {
+            if case .awaitingCommitted = $0.state { $0.isActive } else { false }
+        }
+        guard !waiting.isEmpty, wake.isDue(offsetsBackoff.retryAt) else { return }
+        offsetsAsked = Dictionary(waiting.map { ($0.partition, $0.lease) }) { $1 }
+        let call = BrokerCall(
+            purpose: .committedOffsets, broker: coordinator,
+            request: offsetFetch(waiting.map(\.partition)), versionLimit: Self.versionLimit)
+        effects.append(.call(call))
+    }
+
+    // MARK: OffsetCommit
+
+    mutating func committed(
+        _ outcome: BrokerCall.Outcome, _ fetcher: inout Fetcher, isClosing: Bool,
+        now: MonotonicTime, into effects: inout [ConsumerEffect]
+    ) -> [MemberEffect] {
+        guard let generation = commits.responseArrived(), let commit = commits.commits.first
+        else { return [] }
+        let failure: ClientError? =
+            switch outcome {
+            case .success(let response as OffsetCommitResponse): commits.error(in: response)
+            case .success: .omitted("commit of group \"\(id)\"")
+            case .failure(let error): error
+            }
+        guard let error = failure else {
+            for (partition, offset) in commits.end(nil, into: &effects) {
+                guard let place = fetcher.places[partition] else { continue }
+                fetcher.readers[place].committed = Offset(offset.offset)
+            }
+            return []
+        }
+        reconsiderCoordinator(after: error)
+        var wanted: [MemberEffect] = []
+        // A deleted topic would hold up all later commits.
+        var isRetried = error.isRetriable && !error.isRefusal(.unknownTopicOrPartition)
+        let code = Self.membershipErrors.first(where: error.isRefusal)
+        if let code {
+            // The member still owns the partitions, and is about to learn their new generation.
+            let isOvertaken =
+                code != .unknownMemberId
+                && (membership.isJoining || membership.generation != generation)
+            if !isOvertaken { membership.commitRefused(code, into: &wanted) }
+            // A member that is closing starts no further join.
+            let isHopeless = isClosing && !hasCall && membership.generation == generation
+            isRetried = isOvertaken && !isHopeless || code == .staleMemberEpoch
+        }
+        if isRetried, now < commit.deadline {
+            commits.backoff.failed(at: now, settings)
+        } else {
+            commits.end(code == nil ? .other(error) : .rebalanced(error), into: &effects)
+        }
+        return wanted
+    }
+
+    private static let membershipErrors: [ErrorCode] = [
+        .illegalGeneration, .unknownMemberId, .rebalanceInProgress, .staleMemberEpoch,
+        .fencedMemberEpoch,
+    ]
+
+    // MARK: OffsetFetch
+
+    /// With RequireStable, the coordinator refuses while a transaction is about to commit offsets.
+    private func offsetFetch(_ partitions: [TopicPartition]) -> OffsetFetchRequest {
+        var request = OffsetFetchRequest()
+        request.requireStable = true
+        // Up to version 7.
+        request.groupId = id
+        request.topics = partitions.byTopic.map { name, indexes in
+            var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+            (topic.name, topic.partitionIndexes) = (name, indexes)
+            return topic
+        }
+        var group = OffsetFetchRequest.OffsetFetchRequestGroup()
+        group.groupId = id
+        group.topics = partitions.byTopic.map { name, indexes in
+            var topic = OffsetFetchRequest.OffsetFetchRequestTopics()
+            (topic.name, topic.partitionIndexes) = (name, indexes)
+            return topic
+        }
+        request.groups = [group]
+        return request
+    }
+
+    /// Throws an error that ends the consumer.
+    mutating func receivedOffsets(
+        _ outcome: BrokerCall.Outcome, _ fetcher: inout Fetcher, now: MonotonicTime
+    ) throws(ClientError) {
+        let asked = offsetsAsked.take() ?? [:]
+        var failure: ClientError?
+        var found: [TopicPartition: (position: LogPosition, code: Int16)] = [:]
+        switch outcome {
+        case .success(let response as OffsetFetchResponse):
+            let code = response.groups.first?.errorCode ?? response.errorCode
+            failure = ClientError(code, "offsets of group \"\(id)\"")
+            if failure == nil { found = response.positions }
+        case .success: break
+        case .failure(let error): failure = error
+        }
+        for (partition, lease) in asked.sorted(by: { $0.key < $1.key }) {
+            guard let place = fetcher.places[partition], fetcher.readers[place].lease == lease
+            else { continue }
+            guard let (position, code) = found[partition] else {
+                failure = failure ?? .omitted("offset of partition \(partition)")
+                continue
+            }
+            if let error = ClientError(code, "offset of partition \(partition)") {
+                if failure?.isRetriable != false { failure = error }
+            } else {
+                fetcher.begin(place, committed: position.offset < .zero ? nil : position)
+            }
+        }
+        guard let failure else {
+            offsetsBackoff = Backoff()
+            return
+        }
+        reconsiderCoordinator(after: failure)
+        if !offsetsBackoff.tolerates(failure, at: now, settings) {
+            throw failure
+        }
+    }
+}
+
+extension Fetcher {
+    fileprivate mutating func begin(_ place: Int, committed: LogPosition?) {
+        readers[place].committed = committed?.offset
+        // After a rewind, looking up `latest` again would skip what was read and not committed.
+        if let position = committed ?? readers[place].first {
+            readers[place].begin(at: position)
+        } else if let start = settings.start {
+            restart(place, .lookingUp(start.kind))
+        } else {
+            readers[place].state = .failed(.noCommittedOffset(readers[place].partition))
+        }
+    }
+}
+
+extension OffsetFetchResponse {
+    /// From the layout of any version.
+    fileprivate var positions: [TopicPartition: (position: LogPosition, code: Int16)] {
+        var positions: [TopicPartition: (position: LogPosition, code: Int16)] = [:]
+        func add(_ topic: String, _ index: Int32, _ offset: Int64, _ epoch: Int32, _ code: Int16) {
+            let position = LogPosition(offset: Offset(offset), epoch: LeaderEpoch(epoch))
+            positions[TopicPartition(topic, index)] = (position, code)
+        }
+        for topic in topics {
+            for part in topic.partitions {
+                add(
+                    topic.name, part.partitionIndex, part.committedOffset,
+                    part.committedLeaderEpoch, part.errorCode)
+            }
+        }
+        for topic in groups.first?.topics ?? [] {
+            for part in topic.partitions {
+                add(
+                    topic.name, part.partitionIndex, part.committedOffset,
+                    part.committedLeaderEpoch, part.errorCode)
+            }
+        }
+        return positions
+    }
+}

@@ -1,0 +1,32 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+extension Kafka {
+    /// Runs `body` with a client over a command's cluster that reads as `consume` and `copy` do. Its
+    /// errors become the `ClientError`s for which commands have advice and exit codes.
+    static func reading(
+        _ cluster: Cluster, committed: Bool, _ body: (Kafka) async throws -> ExitCode
+    ) async throws -> ExitCode {
+        let timeout = Duration.milliseconds(
+            cluster.deadline.milliseconds(since: cluster.clock.monotonic()))
+        var settings = KafkaSettings("")
+        settings.closeTimeout = min(timeout, .seconds(5))
+        settings.consumer.readsCommitted = committed
+        settings.consumer.outageTimeout = timeout
+        settings.consumer.fetchMaxWait = .milliseconds(250)
+        settings.consumer.maxDecompressedBytes = 1 << 30
+        do { return try await body(Kafka(cluster, settings: settings)) } catch let error
+            as KafkaError
+        {
+            throw error.underlying
+        }
+    }
+}
+
+extension ConsumerRecords {
+    /// Returns soon even if nothing comes, so that the command notices a signal, a closed output or
+    /// its deadline.
+    func nextBatchToPrint(limit: Int = .max) async throws -> ConsumerBatch<Key, Value>? {
+        try await nextBatch(within: .milliseconds(250), limit: Swift.min(limit, 1 << 16))
+    }
+}
