@@ -1,0 +1,200 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Kafka {
+    /// Describes and changes the cluster's topics and groups.
+    public var admin: KafkaAdmin { KafkaAdmin(admin: Admin(cluster)) }
+}
+
+/// Describes and changes a cluster's topics and groups.
+///
+/// Each call retries for up to `operationTimeout`. A change is sent again after a lost connection,
+/// so `topicExists` or `unknownTopic` may be the result of its own first attempt. Brokers learn of a
+/// change one after another, so a description may not show it at once.
+public struct KafkaAdmin: Sendable {
+    fileprivate let admin: Admin
+
+    private var cluster: Cluster { admin.cluster }
+
+    /// The cluster's id and its brokers.
+    public func describeCluster() async throws -> ClusterInfo {
+        try await reading {
+            let deadline = cluster.deadline
+            return ClusterInfo(
+                try await cluster.retrying(by: deadline) {
+                    try await cluster.metadata(of: [], by: deadline)
+                })
+        }
+    }
+
+    // MARK: Topics
+
+    /// All topics that this client may describe, in the order of their names.
+    public func listTopics() async throws -> [TopicInfo] {
+        try await reading { try await cluster.describe(topics: nil).topics.map(TopicInfo.init) }
+    }
+
+    /// A topic's partitions and replicas. Throws `unknownTopic` if there is no such topic.
+    public func describeTopic(_ name: String) async throws -> TopicInfo {
+        try await reading { TopicInfo(try await cluster.topic(name)) }
+    }
+
+    /// Creates a topic, and waits until the cluster lists it. Throws `topicExists` if it exists.
+    ///
+    /// - Parameters:
+    ///   - partitions: nil for the cluster's default.
+    ///   - replicationFactor: nil for the cluster's default.
+    ///   - settings: topic settings such as `retention.ms`.
+    public func createTopic(
+        _ name: String, partitions: Int32? = nil, replicationFactor: Int16? = nil,
+        settings: [String: String] = [:]
+    ) async throws {
+        let deadline = cluster.deadline
+        try await changing {
+            _ = try await admin.create(
+                NewTopic(
+                    name: name, partitions: partitions, replicationFactor: replicationFactor,
+                    settings: settings.sorted { $0.key < $1.key }.map { ($0, $1) }))
+        }
+        // The topic exists by now, so a failure of this wait is not one of the call.
+        try? await cluster.retrying(by: deadline) {
+            let metadata = ClusterMetadata(try await cluster.metadata(of: [name], by: deadline))
+            if case .missing? = metadata.refusals[name] {
+                throw ClientError.refused(.unknownTopicOrPartition, name)
+            }
+        }
+    }
+
+    /// Deletes a topic with all its records.
+    public func deleteTopic(_ name: String) async throws {
+        try await changing { try await admin.delete(topic: name) }
+    }
+
+    /// Adds partitions so that the topic has `count`. Most keys then belong to another partition.
+    public func increasePartitions(of topic: String, to count: Int32) async throws {
+        try await changing { try await admin.setPartitions(of: topic, to: count) }
+    }
+
+    /// All settings of a topic, defaults too.
+    public func settings(ofTopic name: String) async throws -> [String: String] {
+        try await reading {
+            let all = try await admin.settings(of: .topic(name))
+            return Dictionary(all.map { ($0.name, $0.value ?? "") }) { $1 }
+        }
+    }
+
+    /// Changes these settings of a topic, all or none. nil restores a setting's default.
+    public func alterSettings(ofTopic name: String, _ changes: [String: String?]) async throws {
+        try await changing {
+            try await admin.alter(
+                .topic(name),
+                changes.sorted { $0.key < $1.key }.map { name, value in
+                    value.map { .set(name: name, value: $0) } ?? .reset(name: name)
+                })
+        }
+    }
+
+    /// The offset at which `start` lies in each partition of a topic. `.latest` is the high
+    /// watermark, and so is a time after the last record.
+    public func offsets(of topic: String, at start: ReadStart) async throws -> [KafkaPartition: Int64]
+    {
+        try await reading {
+            let partitions = try await cluster.topic(topic).partitions.map {
+                TopicPartition(topic: topic, partition: $0.index)
+            }
+            switch start.kind {
+            case .earliest: return try await offsets(of: partitions, at: .earliest)
+            case .latest: return try await offsets(of: partitions, at: .latest)
+            case .offset(let offset):
+                return Dictionary(partitions.map { (KafkaPartition($0), offset.rawValue) }) { $1 }
+            case .time(let time):
+                // The ends first, so that no record written meanwhile is passed.
+                let ends = try await offsets(of: partitions, at: .latest)
+                return ends.merging(try await offsets(of: partitions, at: .time(time))) { $1 }
+            }
+        }
+    }
+
+    private func offsets(of partitions: [TopicPartition], at query: OffsetQuery) async throws
+        -> [KafkaPartition: Int64]
+    {
+        var found: [KafkaPartition: Int64] = [:]
+        for (partition, outcome) in try await admin.offsets(of: partitions, at: query) {
+            found[KafkaPartition(partition)] = try outcome.get()?.rawValue
+        }
+        return found
+    }
+
+    // MARK: Groups
+
+    /// The ids of all groups, in order. Throws if a broker cannot be asked for its groups.
+    public func listGroups() async throws -> [String] {
+        try await reading {
+            let listing = try await admin.listGroups()
+            if let failure = listing.failures.first { throw failure }
+            return listing.groups.map(\.id)
+        }
+    }
+
+    /// A group's state and members. Throws `notFound` if there is no such group.
+    public func describeGroup(_ id: String) async throws -> GroupInfo {
+        try await reading { GroupInfo(try only(id, in: await admin.describe(groups: [id]))) }
+    }
+
+    /// Deletes a group that has no members, and its offsets.
+    public func deleteGroup(_ id: String) async throws {
+        try await changing { try only(id, in: await admin.delete(groups: [id])) }
+    }
+
+    /// The offset that a group reads next, in each partition for which it has committed one.
+    public func committedOffsets(of group: String) async throws -> [KafkaPartition: Int64] {
+        try await reading {
+            let all = try await admin.committedOffsets(of: group)
+            return Dictionary(all.map { (KafkaPartition($0), $1.offset.rawValue) }) { $1 }
+        }
+    }
+
+    /// Sets the offsets of a group that has no members. If this throws, some may have been set.
+    public func setOffsets(of group: String, to offsets: [KafkaPartition: Int64]) async throws {
+        guard offsets.values.allSatisfy({ $0 >= 0 }) else {
+            throw KafkaError(.invalidArgument, "an offset must not be negative")
+        }
+        try await changing {
+            let failures = try await admin.setOffsets(
+                of: group, to: Dictionary(offsets.map { ($0.base, Offset($1)) }) { $1 })
+            guard let first = failures.min(by: { $0.key < $1.key })?.value else { return }
+            throw KafkaError(first, isOutcomeUnknown: failures.count < offsets.count ? true : nil)
+        }
+    }
+
+    /// How far a group's committed offsets are behind the ends of their partitions.
+    public func lag(of group: String) async throws -> [KafkaPartition: Int64] {
+        let committed = try await committedOffsets(of: group)
+        var lag = try await reading { try await offsets(of: committed.keys.map(\.base), at: .latest) }
+        for (partition, end) in lag {
+            lag[partition] = max(end, 0) - min(max(committed[partition] ?? 0, 0), max(end, 0))
+        }
+        return lag
+    }
+
+    // MARK: Errors
+
+    private func only<Value>(_ group: String, in all: [ExactString: Admin.Outcome<Value>]) throws
+        -> Value
+    {
+        try (all[group] ?? .failure(.missing(.group(group)))).get()
+    }
+
+    private func reading<Value>(_ call: () async throws -> Value) async throws -> Value {
+        do { return try await call() } catch let error as ClientError {
+            throw KafkaError(error, isOutcomeUnknown: false)
+        }
+    }
+
+    /// The last error of several attempts does not say what became of the earlier ones.
+    private func changing(_ call: () async throws -> Void) async throws {
+        do { try await call() } catch let error as ClientError {
+            throw KafkaError(error, isOutcomeUnknown: error.isRetriable ? true : nil)
+        }
+    }
+}
