@@ -49,7 +49,6 @@ struct WorkSchedule<Item> {
         var released: Int
         /// Each lane that has a ready or running record, with the records that it blocks.
         var lanes: [Bytes: Queue<Int>] = [:]
-        var running = 0
         var isStopping = false
         var isPaused = false
         /// Set at a limit: the length to which the window has to shrink.
@@ -75,11 +74,7 @@ struct WorkSchedule<Item> {
 
     var assigned: [TopicPartition] { Array(partitions.keys) }
 
-    func isIdle(_ some: [TopicPartition]) -> Bool {
-        some.allSatisfy { partitions[$0]?.running ?? 0 == 0 }
-    }
-
-    func isActive(_ partition: TopicPartition) -> Bool {
+    private func isActive(_ partition: TopicPartition) -> Bool {
         partitions[partition]?.isStopping == false
     }
 
@@ -132,7 +127,6 @@ struct WorkSchedule<Item> {
         }
         var last: Item?
         update(ticket.partition, now, &effects) { work, schedule in
-            work.running -= 1
             guard isFinished else {
                 work.isStopping = true
                 return
@@ -194,7 +188,6 @@ struct WorkSchedule<Item> {
                 let item = partitions[ticket.partition]?.window[ticket.sequence - first].item
             else { continue }
             running += 1
-            partitions[ticket.partition]?.running += 1
             effects.append(.start(ticket, item))
         }
     }

@@ -104,9 +104,8 @@ struct WorkScheduleTests {
         var rig = Rig(concurrency: 1)
         rig.add(nil, nil)
         rig.schedule.stop([Self.partition])
-        #expect(!rig.schedule.isIdle([Self.partition]))
         try rig.end(0)
-        #expect(rig.runs.isEmpty && rig.committed == 1 && rig.schedule.isIdle([Self.partition]))
+        #expect(rig.runs.isEmpty && rig.committed == 1)
     }
 
     @Test("an unfinished record is never committed, and blocks its key")
