@@ -33,7 +33,7 @@ enum Apus {
             TopicCommands.family, GroupCommands.family, PartitionCommands.family,
             TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
-            QuotaCommands.family,
+            QuotaCommands.family, PerfCommands.family,
         ]
     }
 
@@ -117,6 +117,7 @@ enum Apus {
           produce TOPIC                    lines of standard input become records
           consume TOPIC...                 prints records, alone or in a group
           copy TOPIC [TARGET]              copies records, also to another cluster
+          perf produce|consume TOPIC       measures rate and latency
         Topics and their clients
           topic list|create|describe|alter|delete|delete-records
           group list|describe|reset-offsets|delete

@@ -15,7 +15,9 @@ struct LibraryLoginTests {
             settings.security = KafkaSecurity(
                 tls: .init(authorityFile: Desk.certificates + "/ca.pem"),
                 login: .plain("bob", password: password))
-            return try await withKafka(settings) { try await $0.admin.describeCluster().brokers.count }
+            return try await withKafka(settings) {
+                try await $0.admin.describeCluster().brokers.count
+            }
         }
         #expect(try await brokerCount(password: "hush") == 1)
         let error = await #expect(throws: KafkaError.self) { try await brokerCount(password: "no") }

@@ -18,7 +18,8 @@ struct KafkaAdminTests {
             try await until { (try? await admin.describeTopic("t"))?.partitions.count == 2 }
             #expect(try await admin.listTopics().first?.partitions.first?.replicas == [node.id])
             #expect(try await admin.settings(ofTopic: "t")["segment.ms"] == "700000")
-            try await admin.alterSettings(ofTopic: "t", ["segment.ms": nil, "retention.bytes": "7000000"])
+            try await admin.alterSettings(
+                ofTopic: "t", ["segment.ms": nil, "retention.bytes": "7000000"])
             try await until { (try? await admin.settings(ofTopic: "t"))?["segment.ms"] != "700000" }
 
             let (first, second) = (KafkaPartition("t", 0), KafkaPartition("t", 1))

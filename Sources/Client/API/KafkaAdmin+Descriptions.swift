@@ -46,7 +46,8 @@ extension KafkaAdmin {
             partitions = topic.partitions.map {
                 PartitionInfo(
                     partition: $0.index.rawValue, leader: $0.leader?.rawValue,
-                    replicas: $0.replicas.map(\.rawValue), inSyncReplicas: $0.inSync.map(\.rawValue))
+                    replicas: $0.replicas.map(\.rawValue), inSyncReplicas: $0.inSync.map(\.rawValue)
+                )
             }
         }
     }

@@ -96,7 +96,8 @@ public struct KafkaAdmin: Sendable {
 
     /// The offset at which `start` lies in each partition of a topic. `.latest` is the high
     /// watermark, and so is a time after the last record.
-    public func offsets(of topic: String, at start: ReadStart) async throws -> [KafkaPartition: Int64]
+    public func offsets(of topic: String, at start: ReadStart) async throws -> [KafkaPartition:
+        Int64]
     {
         try await reading {
             let partitions = try await cluster.topic(topic).partitions.map {
@@ -170,7 +171,9 @@ public struct KafkaAdmin: Sendable {
     /// How far a group's committed offsets are behind the ends of their partitions.
     public func lag(of group: String) async throws -> [KafkaPartition: Int64] {
         let committed = try await committedOffsets(of: group)
-        var lag = try await reading { try await offsets(of: committed.keys.map(\.base), at: .latest) }
+        var lag = try await reading {
+            try await offsets(of: committed.keys.map(\.base), at: .latest)
+        }
         for (partition, end) in lag {
             lag[partition] = max(end, 0) - min(max(committed[partition] ?? 0, 0), max(end, 0))
         }

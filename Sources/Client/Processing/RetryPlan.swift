@@ -40,12 +40,15 @@ struct RetryPlan: Sendable {
                 stages[stages.count - 1].inPlace.append((max(times, 0), step.delay.milliseconds))
             } else {
                 stages.append(
-                    Stage(topic: "\(topic)-retry-\(stages.count - 1)", delay: step.delay.milliseconds))
+                    Stage(
+                        topic: "\(topic)-retry-\(stages.count - 1)", delay: step.delay.milliseconds)
+                )
             }
         }
         if let deadLetters, stages.map(\.topic).contains(exactly: deadLetters) {
             throw KafkaError(
-                .invalidArgument, "dead letters cannot go to \(deadLetters), which the service reads")
+                .invalidArgument,
+                "dead letters cannot go to \(deadLetters), which the service reads")
         }
         (self.group, self.stages, self.deadLetters) = (group, stages, deadLetters)
     }
@@ -86,7 +89,8 @@ struct RetryPlan: Sendable {
         guard let topic = next?.topic ?? deadLetters else { return nil }
         let hasOrigin = number > 0 && record.header(Self.original + "topic") != nil
         var headers = record.headers.filter { header in
-            let isOrigin = header.name.hasPrefix(Self.original) || header.name == Self.firstTimestamp
+            let isOrigin =
+                header.name.hasPrefix(Self.original) || header.name == Self.firstTimestamp
             if isOrigin { return hasOrigin }
             return !header.name.hasPrefix(Self.exception)
                 && ![Self.attempts, Self.due].contains(header.name)
@@ -123,7 +127,9 @@ struct RetryPlan: Sendable {
 }
 
 extension RawRecord {
-    fileprivate func header(_ name: String) -> KafkaBytes? { headers.last { $0.name == name }?.value }
+    fileprivate func header(_ name: String) -> KafkaBytes? {
+        headers.last { $0.name == name }?.value
+    }
 
     /// Java writes these as a `BigInteger`, which has no leading zeros.
     fileprivate func number(_ name: String) -> Int64? {

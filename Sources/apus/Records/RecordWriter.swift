@@ -53,8 +53,12 @@ struct RecordWriter {
     }
 
     @discardableResult
-    nonisolated(nonsending) func enqueue(_ record: ProducerRecord) async throws -> Delivery {
-        do { return try await kafka.enqueue(record) } catch let error as KafkaError {
+    nonisolated(nonsending) func enqueue(
+        _ record: ProducerRecord, onDelivery: DeliveryCallback? = nil
+    ) async throws -> Delivery {
+        do { return try await kafka.enqueue(record, onDelivery: onDelivery) } catch let error
+            as KafkaError
+        {
             throw error.underlying
         }
     }

@@ -41,8 +41,9 @@ struct ProcessTests {
         await #expect(throws: CancellationError.self) { try await service.value }
     }
 
-    private func deadLetters(_ kafka: Kafka) async throws -> [ConsumerRecord<KafkaBytes?, KafkaBytes?>]
-    {
+    private func deadLetters(_ kafka: Kafka) async throws -> [ConsumerRecord<
+        KafkaBytes?, KafkaBytes?
+    >] {
         try await kafka.read(KafkaTopic("dlt"), until: .end) { records in
             var all: [ConsumerRecord<KafkaBytes?, KafkaBytes?>] = []
             for try await record in records { all.append(record) }
@@ -87,7 +88,8 @@ struct ProcessTests {
             try await until { await committed(kafka) == 1 && isWaiting.now }
             await stop(service)
             #expect(await committed(kafka) == 1)
-            #expect(try await kafka.admin.offsets(of: "dlt", at: .latest).values.allSatisfy { $0 == 0 })
+            #expect(
+                try await kafka.admin.offsets(of: "dlt", at: .latest).values.allSatisfy { $0 == 0 })
         }
     }
 
@@ -100,7 +102,8 @@ struct ProcessTests {
                 .inPlace(times: 1, after: .zero),
             ]
             let service = Task {
-                try await kafka.process(jobs, group: "g", retry: steps, deadLetters: "dlt") { record in
+                try await kafka.process(jobs, group: "g", retry: steps, deadLetters: "dlt") {
+                    record in
                     guard try record.value == "bad" else { return }
                     calls.change { $0.append((record.topic, PosixClock().wall().rawValue)) }
                     throw Broken()
@@ -133,7 +136,8 @@ struct ProcessTests {
             let calls = Shared(0)
             let steps: [RetryStep] = [.inPlace(times: 5, after: .zero), .topic(after: .zero)]
             let service = Task {
-                try await kafka.process(jobs, group: "g", retry: steps, deadLetters: "dlt") { record in
+                try await kafka.process(jobs, group: "g", retry: steps, deadLetters: "dlt") {
+                    record in
                     calls.change { $0 += 1 }
                     throw UnprocessableRecord(try record.value)
                 }
@@ -184,7 +188,9 @@ struct ProcessTests {
             var settings = kafka.settings.consumer
             // Every rebalance revokes all partitions, and only that commits.
             (settings.groupProtocol, settings.assignors) = (.classic, [.range])
-            (settings.heartbeatInterval, settings.commitInterval) = (.milliseconds(20), .seconds(600))
+            (settings.heartbeatInterval, settings.commitInterval) = (
+                .milliseconds(20), .seconds(600)
+            )
             let (started, gate) = (Shared<[Int64]>([]), Promise<Void>())
             func member() -> Task<Void, any Error> {
                 Task { [settings] in
@@ -212,7 +218,9 @@ struct ProcessTests {
     func arguments() async throws {
         try await withKafka(TestBroker.nobody) { kafka async throws in
             #expect(
-                try await errorKind { try await kafka.process(jobs, group: "g", concurrency: 0) { _ in } }
+                try await errorKind {
+                    try await kafka.process(jobs, group: "g", concurrency: 0) { _ in }
+                }
                     == .invalidArgument)
             #expect(
                 try await errorKind {
