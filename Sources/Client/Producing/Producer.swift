@@ -141,7 +141,12 @@ final class Producer: KafkaPart {
                 senders[call.broker] = sender
                 sender.send(call)
             case .complete(let batch, let result):
-                if case .failure = result { meters.errors.record(batch.count) }
+                if case .failure(let error) = result {
+                    meters.errors.record(batch.count)
+                    cluster.events.post(
+                        .deliveryFailed, .error,
+                        "a batch of \(batch.count) for \(batch.outcome.partition) failed: \(error)")
+                }
                 for interceptor in interceptors {
                     interceptor.didComplete(batch.report(of: result))
                 }
@@ -178,6 +183,11 @@ final class Producer: KafkaPart {
             step(.metadata(topics: topics, .failure(ClientError(wrapping: error))))
         }
     }
+}
+
+extension KafkaEvent.Kind {
+    /// A batch of records has failed for good.
+    public static let deliveryFailed = Self("deliveryFailed")
 }
 
 extension ClientError {

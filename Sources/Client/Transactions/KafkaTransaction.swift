@@ -85,11 +85,21 @@ public struct KafkaTransaction: Sendable {
         try await receipt(of: enqueue(record))
     }
 
-    /// Makes a group's offsets part of the transaction.
-    func commit(_ offsets: TransactionOffsets) async throws {
+    /// Makes a group's offsets part of the transaction: they are committed if it commits.
+    /// `Kafka.transform` does this for you.
+    ///
+    /// - Parameters:
+    ///   - offsets: for each partition, the next offset to read.
+    ///   - member: the consumer's `groupMetadata`, read after the records were processed. The
+    ///     coordinator refuses a member that has lost its partitions.
+    public func commit(_ offsets: [KafkaPartition: GroupOffset], as member: GroupMetadata)
+        async throws
+    {
         do {
             try owner.producer.withState { try $0.machine.checkTransaction(number) }
-            if !offsets.positions.isEmpty { try await owner.coordinator.commit(offsets) }
+            if offsets.isEmpty { return }
+            try await owner.coordinator.commit(
+                TransactionOffsets(member: member, positions: offsets))
         } catch {
             throw dooming(error)
         }

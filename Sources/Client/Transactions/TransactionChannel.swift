@@ -47,13 +47,7 @@ final class TransactionChannel: Sendable {
         state.withLock { $0.machine.decide(commits: commits, hasProduced: hasProduced) }
     }
 
-    var isCommitting: Bool {
-        if case .ending(commits: true) = state.withLock({ $0.machine.state }) {
-            true
-        } else {
-            false
-        }
-    }
+    var phase: TransactionMachine.State { state.withLock { $0.machine.state } }
 
     func end() async throws { try check(await run { $0.end(by: cluster.deadline) }) }
 

@@ -54,7 +54,7 @@ extension TransactionMachine.Call {
             let results = response.topics.flatMap { topic in
                 topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
             }
-            return Self.reply(from: results, about: offsets.positions.keys.sorted(), in: subject)
+            return Self.reply(from: results, about: offsets.positions.keys.map(\.base), in: subject)
         case .end(let commits):
             var request = EndTxnRequest()
             (request.transactionalId, request.committed) = (id, commits)
@@ -102,17 +102,18 @@ extension TransactionMachine.Call {
 extension TxnOffsetCommitRequest {
     fileprivate init(_ offsets: TransactionOffsets) {
         self.init()
-        (groupId, generationId) = (offsets.group, offsets.generation)
-        (memberId, groupInstanceId) = (offsets.memberID, offsets.instanceID)
+        (groupId, generationId) = (offsets.group, offsets.member.generation)
+        (memberId, groupInstanceId) = (offsets.member.memberID, offsets.member.instanceID)
         for (id, position) in offsets.positions.sorted(by: { $0.key < $1.key }) {
             if topics.last?.name.exact != id.topic.exact {
                 topics.append(TxnOffsetCommitRequestTopic())
                 topics[topics.count - 1].name = id.topic
             }
             var partition = TxnOffsetCommitRequestPartition()
-            partition.partitionIndex = id.partition.rawValue
-            partition.committedOffset = position.offset.rawValue
-            partition.committedLeaderEpoch = position.leaderEpoch.rawValue
+            partition.partitionIndex = id.partition
+            partition.committedOffset = position.offset
+            partition.committedLeaderEpoch = position.leaderEpoch ?? -1
+            partition.committedMetadata = position.metadata
             topics[topics.count - 1].partitions.append(partition)
         }
     }

@@ -225,16 +225,9 @@ struct TransactionMachine: Sendable {
 
 /// A group's offsets that commit with a transaction, and the member that has read the records.
 struct TransactionOffsets: Sendable {
-    struct Position: Sendable {
-        /// The next offset to read.
-        let offset: Offset
-        let leaderEpoch: LeaderEpoch
-    }
+    /// With its generation, the coordinator refuses a former owner of the partitions (KIP-447).
+    let member: GroupMetadata
+    let positions: [KafkaPartition: GroupOffset]
 
-    let group: String
-    /// The member epoch under KIP-848. With it, the coordinator refuses a former owner (KIP-447).
-    var generation: Int32 = -1
-    var memberID = ""
-    var instanceID: String?
-    var positions: [TopicPartition: Position]
+    var group: String { member.groupID }
 }

@@ -1,10 +1,11 @@
 internal import ApusPrimitives
+internal import ApusWireProtocol
 internal import Synchronization
 
 /// Runs the transactions of one transactional id, one at a time. `Producer` sends their records,
 /// and `TransactionChannel` talks to the coordinators.
 ///
-/// A transaction ends only after all of its batches are complete, so none can arrive after its marker.
+/// EndTxn is sent only after all batches of the transaction are complete.
 final class TransactionalProducer: Sendable {
     /// How long an abort may go on after its task was cancelled.
     private static let graceMilliseconds: Int64 = 5000
@@ -37,7 +38,14 @@ final class TransactionalProducer: Sendable {
             try await commit(number)
         } catch {
             // A commit that may have succeeded is left to the next transaction, which repeats it.
-            if !coordinator.isCommitting { await abort(number) }
+            if case .ending(commits: true) = coordinator.phase { throw error }
+            await abort(number)
+            // A partition's leader only says that the epoch is old. The coordinator says why.
+            if (error as? KafkaError)?.code == ErrorCode.invalidProducerEpoch.rawValue,
+                case .failed(let reason) = coordinator.phase
+            {
+                throw reason
+            }
             throw error
         }
     }

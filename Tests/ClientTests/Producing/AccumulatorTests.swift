@@ -43,6 +43,13 @@ struct AccumulatorTests {
         #expect(counts[1] == 0 && [0, 2, 3].allSatisfy { counts[$0] > 60 }, "\(counts)")
     }
 
+    @Test("the record that does not fit into a batch does not leave with it")
+    func overflow() throws {
+        let rig = ProducerRig(leaders: [1, 1]) { ($0.linger, $0.batchSize) = (.seconds(10), 300) }
+        for letter in ["a", "b"] { try rig.append(String(repeating: letter, count: 150)) }
+        #expect(try rig.sent.map { $0.values.map(\.first) } == [["a"]])
+    }
+
     @Test("round robin gives each record the next partition, whatever its key")
     func roundRobin() throws {
         let rig = ProducerRig(leaders: [1, 1, 1]) { $0.partitioner = .roundRobin }

@@ -1,3 +1,4 @@
+import ApusBrokerHarness
 import ApusPrimitives
 import ApusRecordFormat
 import Testing
@@ -140,6 +141,24 @@ struct ProducerTests {
             #expect(reports.delivered == 1)
             #expect(try await failure { try await kafka.send("b", to: .text) }?.kind == .closed)
             #expect(try await failure { try await kafka.flush() }?.kind == .closed)
+        }
+    }
+
+    @Test("closing without a broker keeps its deadline, and every record gets its result")
+    func closingAlone() async throws {
+        let broker = try TestBroker()
+        try await withCluster(broker.endpoint) { cluster in
+            _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 1))
+            try await until { (try? await cluster.topic("t")) != nil }
+            var settings = cluster.kafka().settings
+            settings.closeTimeout = .milliseconds(50)
+            let kafka = Kafka(cluster, settings: settings)
+            try await kafka.prepareToSend(to: "t")
+            broker.stop()
+            let delivery = try await kafka.enqueue("a", to: .text)
+            #expect(try await failure { try await kafka.close() } != nil)
+            let error = try await failure { _ = try await delivery.receipt() }
+            #expect(error?.kind == .closed && error?.isOutcomeUnknown == false)
         }
     }
 

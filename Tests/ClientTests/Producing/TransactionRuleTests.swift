@@ -85,7 +85,8 @@ struct TransactionRuleTests {
     @Test("rule 17: under transaction version 2, EndTxn brings the new epoch")
     func version2() {
         var driver = Driver.open(version2: true)
-        let offsets = TransactionOffsets(group: "g", positions: [:])
+        let member = GroupMetadata(groupID: "g", generation: 1, memberID: "m", instanceID: nil)
+        let offsets = TransactionOffsets(member: member, positions: [:])
         let step = driver.machine.commit(offsets, by: driver.deadline)
         #expect(driver.run(step, [.accepted()]) == nil)
         #expect(driver.end(commits: true, .lost, .epoch(1)) == nil)

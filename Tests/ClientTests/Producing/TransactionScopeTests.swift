@@ -1,3 +1,4 @@
+import ApusBrokerHarness
 import ApusPrimitives
 import ApusRecordFormat
 import Testing
@@ -77,8 +78,10 @@ struct TransactionScopeTests {
         }
     }
 
-    @Test("a second producer with the id fences the first for good", arguments: [1, 2] as [Int16])
-    func fencing(version: Int16) async throws {
+    @Test(
+        "a second producer with the id fences the first for good", arguments: [1, 2] as [Int16],
+        [false, true])
+    func fencing(version: Int16, sendsMore: Bool) async throws {
         try await withTopic(transactionVersion: version) { cluster in
             let (old, new) = (cluster.kafka(), cluster.kafka())
             let error = try await failure {
@@ -87,12 +90,31 @@ struct TransactionScopeTests {
                     _ = try await new.transaction(id: "x") {
                         try await $0.enqueue("new", to: .text)
                     }
+                    if sendsMore { try await transaction.send("refused", to: .text) }
                 }
             }
             #expect(error?.kind == .fenced && error?.isOutcomeUnknown == false)
             #expect(
                 try await failure { try await old.transaction(id: "x") { _ in } }?.kind == .fenced)
             try await expectLog(["old", "abort", "new", "commit"], cluster)
+        }
+    }
+
+    @Test("a transaction outlasts restarts of its broker")
+    func restart() async throws {
+        let broker = try TestBroker(
+            ["transaction.state.log.num.partitions=1"], port: LoopbackPort.free())
+        try await withCluster(broker.endpoint) { cluster in
+            _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 1))
+            try await until { (try? await cluster.topic("t")) != nil }
+            try await cluster.kafka().transaction(id: "x") { transaction in
+                for value in ["a", "b"] {
+                    try await transaction.send(value, to: .text)
+                    broker.stop()
+                    try broker.restart()
+                }
+            }
+            try await expectLog(["a", "b", "commit"], cluster)
         }
     }
 }

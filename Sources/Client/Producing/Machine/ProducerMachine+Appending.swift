@@ -51,8 +51,9 @@ extension ProducerMachine {
             copy.record.value = submission.record.value?.detached()
             return .waiting(wait(for: topic, with: copy, now: now()))
         }
+        let before = batchCount
         let (delivery, hasWork) = try place(submission, in: topic, now: now)
-        if hasWork { advance(now: now()) }
+        if hasWork { advance(now: now(), sparing: batchCount > before ? batchCount : nil) }
         return .accepted(delivery)
     }
 

@@ -57,17 +57,18 @@ extension ProducerMachine {
     /// Sends one request to each broker that has a batch due. Returns whether it sent any.
     ///
     /// Batches that still linger go along, because a request costs more than a batch.
-    mutating func sendDueBatches(now: MonotonicTime) -> Bool {
+    mutating func sendDueBatches(now: MonotonicTime, sparing serial: Int?) -> Bool {
         var ready: [(partition: PartitionQueue, batch: ProducerBatch, broker: BrokerID)] = []
         var due: [BrokerID] = []
         for partition in active {
             guard let broker = partition.leader,
                 let batch = sendableBatch(of: partition, to: broker, now: now)
             else { continue }
-            ready.append((partition, batch, broker))
             let lingers =
                 batch === partition.open && waitersForRoom.isEmpty
                 && now < batch.created.adding(milliseconds: limits.lingerMilliseconds)
+            if lingers, batch.serial == serial { continue }
+            ready.append((partition, batch, broker))
             if !lingers, !due.contains(broker) { due.append(broker) }
         }
         guard !due.isEmpty else { return false }

@@ -114,11 +114,13 @@ struct ProducerMachine: ~Copyable, Sendable {
     }
 
     /// Does everything that is due, and sets the timer for what is not.
-    mutating func advance(now: MonotonicTime) {
+    ///
+    /// - Parameter serial: a batch that has just begun, and should not go along with its one record.
+    mutating func advance(now: MonotonicTime, sparing serial: Int? = nil) {
         for partition in active { expireBatches(of: partition, now: now) }
         admitWaiters(now: now)
         requestWhatIsMissing(now: now)
-        while sendDueBatches(now: now) {}
+        while sendDueBatches(now: now, sparing: serial) {}
         failDoomedTransaction()
         active.removeAll { partition in
             partition.isActive = partition.oldest != nil

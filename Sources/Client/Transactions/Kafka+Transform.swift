@@ -1,0 +1,107 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Kafka {
+    /// Reads a topic as a member of a group, and runs each batch in a transaction. What `body`
+    /// sends and the batch's offsets commit together, so each record has its output exactly once.
+    ///
+    ///     try await kafka.transform(orders, group: "invoicing", transactionalID: "invoicing-1") {
+    ///         batch, transaction in
+    ///         for record in batch {
+    ///             try await transaction.enqueue(Invoice(record.value), to: invoices)
+    ///         }
+    ///     }
+    ///
+    /// If the member loses its partitions or the broker asks for an abort, the transaction is
+    /// aborted and reading goes back to the committed offsets. `body` may then see records again.
+    ///
+    /// - Parameters:
+    ///   - transactionalID: as for `transaction(id:)`. Each member needs its own.
+    ///   - end: with an end, this returns once the member's partitions have been read that far.
+    ///   - settings: nil for those of the client. `commitMode` and `readsCommitted` are ignored:
+    ///     only transactions commit, and only committed records are read.
+    /// - Throws: the error of `body` or of a transaction. Whatever it is, a later call goes on from
+    ///   the committed offsets without losing or repeating output.
+    public func transform<Key, Value>(
+        _ topic: KafkaTopic<Key, Value>, group: String, transactionalID: String,
+        until end: ReadEnd = .never, settings: ConsumerSettings? = nil,
+        hooks: ConsumerHooks = ConsumerHooks(), isolation: isolated (any Actor)? = #isolation,
+        _ body: (ConsumerBatch<Key, Value>, KafkaTransaction) async throws -> Void
+    ) async throws {
+        var settings = settings ?? self.settings.consumer
+        (settings.commitMode, settings.readsCommitted) = (.manual, true)
+        var loop = TransformLoop(try transactionalProducer(transactionalID), cluster)
+        // Aborts what a predecessor left open. Until then the group's offsets cannot be read.
+        try await loop.producer.run { _ in }
+        try await consume(topic, group: group, until: end, settings: settings, hooks: hooks) {
+            records in
+            // Partitions are revoked only between batches, when no transaction is open.
+            while let batch = try await records.nextBatch(within: nil) {
+                if batch.isEmpty { continue }
+                try await loop.run(batch.nextOffsets, of: records.consumer) {
+                    try await body(batch, $0)
+                }
+            }
+        }
+    }
+}
+
+/// The part of `transform` that does not depend on the records' types.
+private struct TransformLoop {
+    /// After these, another attempt from the committed offsets may succeed.
+    private static let passingErrors: [ErrorCode] = [
+        .illegalGeneration, .unknownMemberId, .rebalanceInProgress, .staleMemberEpoch,
+        .fencedMemberEpoch, .transactionAbortable, .invalidProducerIdMapping, .unknownProducerId,
+        .outOfOrderSequenceNumber, .invalidProducerEpoch, .invalidTxnState,
+    ]
+
+    let producer: TransactionalProducer
+    private let cluster: Cluster
+    private var pauses: RetryPauses
+    /// Aborts since the last commit, and when to give up on them.
+    private var aborts: (count: Int, deadline: MonotonicTime)?
+
+    init(_ producer: TransactionalProducer, _ cluster: Cluster) {
+        self.producer = producer
+        self.cluster = cluster
+        pauses = cluster.backoff
+    }
+
+    /// Commits a batch, or else rewinds the consumer or throws.
+    mutating func run(
+        _ offsets: [KafkaPartition: GroupOffset], of consumer: KafkaConsumer,
+        isolation: isolated (any Actor)? = #isolation,
+        _ body: (KafkaTransaction) async throws -> Void
+    ) async throws {
+        do {
+            try await producer.run { transaction in
+                try await body(transaction)
+                // Read this late, because the generation may have moved on while `body` ran.
+                guard let member = consumer.groupMetadata else {
+                    throw KafkaError.transactionAborted("the member has lost its partitions")
+                }
+                try await transaction.commit(offsets, as: member)
+            }
+            aborts = nil
+            pauses.reset()
+        } catch let error as KafkaError where Self.isPassing(error) {
+            let (count, deadline) = aborts ?? (0, cluster.deadline)
+            guard count < 5 || cluster.clock.monotonic() < deadline else { throw error }
+            aborts = (count + 1, deadline)
+            consumer.seekToCommitted()
+            cluster.events.post(.transactionAborted, .warning, "reading a batch again: \(error)")
+            await cluster.pause(milliseconds: pauses.next())
+        }
+    }
+
+    private static func isPassing(_ error: KafkaError) -> Bool {
+        guard error.isDefinite, error.kind != .fenced else { return false }
+        return error.kind == .transactionAborted
+            || passingErrors.contains { $0.rawValue == error.code }
+    }
+}
+
+extension KafkaEvent.Kind {
+    /// `transform` has aborted a transaction, and reads its records again.
+    public static let transactionAborted = Self("transactionAborted")
+}
