@@ -125,7 +125,7 @@ struct ConnectionRuleTests {
         do {
             let (kafka, connection, events) = try await withKafka(fake.settings) { kafka in
                 let connection = try await connect(kafka)
-                kafka.cluster.track(["t"])
+                kafka.cluster.tasks.start { await kafka.cluster.pause(milliseconds: 600_000) }
                 try connection.send(FetchRequest(), by: kafka.cluster.deadline) { result in
                     pending.change { $0 = (try? result.get()) == nil }
                 }

@@ -1,3 +1,4 @@
+import ApusBrokerHarness
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
@@ -7,101 +8,32 @@ import Testing
 
 @Suite("A client keeps its metadata right")
 struct MetadataRuleTests {
-    /// What the client knows of "t" after a refresh that began now.
-    private func refreshed(_ kafka: Kafka) async throws -> ClusterMetadata.Topic? {
-        kafka.cluster.track(["t"])
-        try await kafka.cluster.topics.requestRefresh().value
-        return kafka.cluster.topics["t"]
-    }
-
-    private func leaders(_ kafka: Kafka) async throws -> [Int32?]? {
-        try await refreshed(kafka)?.partitions.map { $0.leader?.rawValue }
-    }
-
-    @Test("rule 6: added partitions are noticed within metadata.max.age.ms")
+    @Test("rule 6: a running producer and a running group both notice added partitions")
     func addedPartitions() async throws {
-        let fake = try ScriptedCluster()
-        fake.setTopic("t", leaders: [0])
-        var settings = fake.settings
+        let broker = try TestBroker([
+            "group.consumer.min.heartbeat.interval.ms=50",
+            "group.consumer.heartbeat.interval.ms=50",
+        ])
+        var settings = KafkaSettings.forTests(broker.address)
         settings.metadataMaximumAge = .milliseconds(20)
+        settings.consumer.sessionTimeout = .seconds(600)
+        let topic = KafkaTopic<String, String>("t", key: .utf8, value: .utf8)
         try await withKafka(settings) { kafka in
-            let cluster = kafka.cluster
-            #expect(try await cluster.trackedTopic("t", by: cluster.deadline).partitions.count == 1)
-            let change = cluster.topics.nextChange
-            fake.setTopic("t", leaders: [0, 0, 0])
-            try await cluster.timers.wait(for: change, until: cluster.deadline)
-            try await until { cluster.topics["t"]?.partitions.count == 3 }
-        }
-    }
-
-    @Test("rule 6: an older leader epoch is ignored, unless the topic has a new id")
-    func staleEpochs() async throws {
-        let fake = try ScriptedCluster()
-        try await withKafka(fake.settings) { kafka async throws in
-            fake.setTopic("t", leaders: [1, 1], epoch: 5)
-            #expect(try await leaders(kafka) == [1, 1])
-            fake.setTopic("t", leaders: [0, 0], epoch: 4)
-            #expect(try await leaders(kafka) == [1, 1])
-            let second = TopicPartition(topic: "t", partition: PartitionIndex(1))
-            #expect(
-                !kafka.cluster.topics.noteLeader(BrokerID(3), epoch: LeaderEpoch(5), of: second))
-            #expect(kafka.cluster.topics.noteLeader(BrokerID(2), epoch: LeaderEpoch(7), of: second))
-            fake.setTopic("t", leaders: [-1, 0], epoch: 6)
-            #expect(try await leaders(kafka) == [nil, 2])
-            fake.setTopic("t", id: 2, leaders: [0], epoch: 0)
-            #expect(try await leaders(kafka) == [0])
-        }
-    }
-
-    @Test("rule 6: a briefly missing partition or topic stays known")
-    func brieflyMissing() async throws {
-        let fake = try ScriptedCluster()
-        try await withKafka(fake.settings) { kafka async throws in
-            fake.setTopic("t", leaders: [0, 0])
-            #expect(try await leaders(kafka) == [0, 0])
-            fake.setTopic("t", leaders: [0])
-            #expect(try await leaders(kafka) == [0, 0])
-            fake.state.change { $0.topics = [:] }
-            #expect(try await leaders(kafka) == [0, 0])
-            #expect(kafka.cluster.topics.problem(of: "t") != nil)
-            fake.setTopic("t", leaders: [0, 0])
-            #expect(try await leaders(kafka) == [0, 0])
-            #expect(kafka.cluster.topics.problem(of: "t") == nil)
-        }
-    }
-
-    @Test("a missing topic is waited for, and a forbidden one is not")
-    func waiting() async throws {
-        let fake = try ScriptedCluster()
-        try await withKafka(fake.settings) { kafka async throws in
-            let cluster = kafka.cluster
-            async let found = cluster.trackedTopic("t", by: cluster.deadline)
-            try await until { fake.count(.metadata) >= 2 }
-            fake.setTopic("t", leaders: [0])
-            #expect(try await found.name == "t")
-            fake.setTopic("secret", leaders: [])
-            fake.state.change { $0.topics["secret"]?.errorCode = 29 }
-            let kind = try await errorKind {
-                _ = try await cluster.trackedTopic("secret", by: cluster.deadline)
+            try await kafka.admin.createTopic("t", partitions: 1)
+            try await kafka.send("first", key: "order-17", to: topic)
+            try await kafka.consume(topic, group: "g") { records in
+                for try await record in records {
+                    if record.partition == 9 { return }
+                    guard record.offset == 0 else { continue }
+                    try await kafka.admin.increasePartitions(of: "t", to: 12)
+                    try await until {
+                        (try? await kafka.send("later", key: "order-17", to: topic))?.partition == 9
+                    }
+                }
+                Issue.record("the loop ended")
             }
-            #expect(kind == .authorizationFailed)
         }
-    }
-
-    @Test("the list of all topics follows the cluster")
-    func allTopics() async throws {
-        let fake = try ScriptedCluster()
-        fake.setTopic("a", leaders: [0])
-        try await withKafka(fake.settings) { kafka async throws in
-            let topics = kafka.cluster.topics
-            kafka.cluster.trackAll()
-            try await topics.requestRefresh().value
-            #expect(topics.allNames == ["a"])
-            fake.state.change { $0.topics = [:] }
-            fake.setTopic("b", leaders: [0])
-            try await topics.requestRefresh().value
-            #expect(topics.allNames == ["b"] && topics["a"] == nil && topics["b"] != nil)
-        }
+        broker.stop()
     }
 
     @Test("rule 19: error 129 closes every connection and starts from the bootstrap servers")
@@ -186,28 +118,11 @@ struct MetadataRuleTests {
                 state.topics["t"]?.partitions[place].partitionIndex = number
             }
         }
-        try await withKafka(fake.settings) { kafka async throws in
-            let error = await #expect(throws: ClientError.self) { try await refreshed(kafka) }
-            #expect(error?.description.contains("gaps or repetitions") == true)
-            #expect(kafka.cluster.topics["t"] == nil)
-        }
-    }
-
-    @Test("rule 21: requests for a refresh cannot cause a busy loop")
-    func backoff() async throws {
-        let fake = try ScriptedCluster()
-        var settings = fake.settings
-        (settings.retryBackoff, settings.maximumRetryBackoff) = (.seconds(3600), .seconds(3600))
-        try await withKafka(settings) { kafka in
-            let cluster = kafka.cluster
-            let first = cluster.topics.requestRefresh()
-            cluster.track(["t"])
-            try await first.value
-            for _ in 0..<20 {
-                cluster.topics.requestRefresh()
-                _ = try await cluster.describe(topics: [])
+        try await withKafka(fake.settings) { kafka in
+            let error = await #expect(throws: ClientError.self) {
+                try await kafka.cluster.metadata(of: ["t"], by: kafka.cluster.deadline)
             }
-            #expect(fake.count(.metadata) == 21)
+            #expect(error?.description.contains("gaps or repetitions") == true)
         }
     }
 }

@@ -13,7 +13,7 @@ public struct KafkaEvent: Sendable, CustomStringConvertible {
         public static let connected = Kind("connected")
         /// A connection could not be opened.
         public static let connectionFailed = Kind("connectionFailed")
-        /// Metadata could not be refreshed. The client tries again.
+        /// A request for metadata has failed.
         public static let metadataFailed = Kind("metadataFailed")
         /// The client has forgotten the brokers, and starts again from the bootstrap servers.
         public static let rebootstrap = Kind("rebootstrap")

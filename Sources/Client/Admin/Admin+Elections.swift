@@ -16,7 +16,7 @@ extension Admin {
             deadline, cluster.clock.monotonic().adding(milliseconds: Self.logEndPatience))
         let responses: [BrokerID: Outcome<LogEndQuery>] = try await cluster.scatter(
             epochs.keys.sorted(), by: limit,
-            route: { keys, _ in Dictionary(uniqueKeysWithValues: keys.map { ($0, .success($0)) }) },
+            route: { keys in Dictionary(uniqueKeysWithValues: keys.map { ($0, .success($0)) }) },
             ask: { share in
                 var query = LogEndQuery(epochs[share.broker] ?? [:])
                 while let request = query.nextRequest {

@@ -65,7 +65,7 @@ extension Admin {
         let brokers = try await cluster.describe(topics: [], by: deadline).brokers.map(\.id)
         let answers: [BrokerID: Outcome<[Element]>] = try await cluster.scatter(
             brokers, by: deadline,
-            route: { keys, _ in
+            route: { keys in
                 Dictionary(keys.map { ($0, .success($0)) }, uniquingKeysWith: { $1 })
             },
             ask: { share in [share.broker: try await ask(share)] })

@@ -151,17 +151,8 @@ struct BrokerConnection: Sendable {
         }
     }
 
-    /// Sends a request that has no response (Produce with acks=0), and waits until it has left, no
-    /// longer than until `deadline` and than for one request.
-    func post<Request: RequestMessage>(
-        _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime
-    ) async throws {
-        _ = try await channel.exchange(
-            request, version: try version(of: Request.self, atMost: limit), hasResponse: false,
-            timeoutMilliseconds: requestMilliseconds, by: deadline)
-    }
-
-    /// The same without a task, with the promises of `send`.
+    /// Like `send`, for a request that has no response (Produce with acks=0). It completes when the
+    /// system has taken it.
     func post<Request: RequestMessage>(
         _ request: Request, atMost limit: Int16 = .max, by deadline: MonotonicTime,
         completion: @escaping @Sendable (Result<Void, ClientError>) -> Void
@@ -187,9 +178,6 @@ struct BrokerConnection: Sendable {
             throw .malformed(request: Response.apiKey.name, address: address, error)
         }
     }
-
-    /// Whether both are the same connection.
-    func isSame(as other: BrokerConnection) -> Bool { channel === other.channel }
 
     func close() { channel.close() }
 

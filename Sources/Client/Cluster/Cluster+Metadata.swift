@@ -23,31 +23,19 @@ extension Cluster {
             try ClientError.check(response.errorCode, "metadata")
             try response.checkPartitions(from: address)
             try brokers.accept(response, from: address)
-            topics.apply(ClusterMetadata(response), askedFor: names)
             return response
         } catch let error as ClientError {
             if error.isRefusal(.rebootstrapRequired) {
                 rebootstrap(because: "\(address) asks for it")
                 throw ClientError.connectionLost(address: address, reason: "\(error)")
             }
+            events.post(.metadataFailed, .warning, "cannot get metadata: \(error)")
             if case .wrongCluster = error { rebootstrap(because: "\(error)") }
             if brokers.noteFailure(at: address, now: clock.monotonic()) {
                 rebootstrap(because: "no metadata for \(configuration.rebootstrapMilliseconds) ms")
             }
             throw error
         }
-    }
-
-    /// A topic as it was listed last; nil if it was not asked for, or was missing.
-    func knownTopic(_ name: String) -> ClusterMetadata.Topic? {
-        topics.problem(of: name) == nil ? topics[name] : nil
-    }
-
-    /// Ids of topics; zero for those that have none or were not asked for.
-    func knownIDs(of names: Set<String>) -> [String: TopicID] {
-        Dictionary(
-            names.map { ($0, knownTopic($0)?.id ?? .zero) }, uniquingKeysWith: { first, _ in first }
-        )
     }
 
     /// Asks for a topic; throws `missing` if there is none.
@@ -72,71 +60,6 @@ extension Cluster {
         let deadline = limit ?? deadline
         return try await retrying(by: deadline) {
             ClusterMetadata(try await self.metadata(of: topics, by: deadline))
-        }
-    }
-
-    // MARK: Tracked topics
-
-    /// Keeps the metadata of these topics fresh in `topics`, until the client closes.
-    ///
-    /// - Parameter creating: the cluster may create those that do not exist.
-    nonisolated func track(_ names: [String], creating: Bool = false) {
-        if topics.track(names, creating: creating, all: false) { startRefreshing() }
-    }
-
-    /// The same for all topics of the cluster, for subscriptions by pattern.
-    nonisolated func trackAll() {
-        if topics.track([], creating: false, all: true) { startRefreshing() }
-    }
-
-    /// Tracks a topic and returns it, at once if it is known. Waits until `deadline` for one that
-    /// is missing, since it may be on its way, and then throws why it is missing.
-    nonisolated func trackedTopic(
-        _ name: String, creating: Bool = false, by deadline: MonotonicTime
-    ) async throws -> ClusterMetadata.Topic {
-        track([name], creating: creating)
-        var problem = ClientError.noTimeLeft(request: "Metadata", address: "the cluster")
-        while true {
-            if let topic = topics[name] { return topic }
-            do {
-                guard try await timers.wait(for: topics.requestRefresh(), until: deadline) != nil
-                else { break }
-                problem = topics.problem(of: name) ?? problem
-            } catch let error as ClientError {
-                problem = error
-            }
-            if case .missing = problem { continue }
-            if topics[name] == nil, !problem.isRetriable { break }
-        }
-        throw problem
-    }
-
-    private nonisolated func startRefreshing() {
-        tasks.start { try? await self.keepRefreshing() }
-    }
-
-    private nonisolated func keepRefreshing() async throws {
-        var backoff = backoff
-        while true {
-            let (round, version) = (topics.beginRound(), topics.version)
-            do {
-                if !round.creatable.isEmpty {
-                    _ = try await metadata(of: round.creatable, creating: true, by: deadline)
-                }
-                if round.asksForAll { _ = try await metadata(of: nil, by: deadline) }
-                _ = try await metadata(of: round.names, by: deadline)
-                round.done.succeed()
-            } catch {
-                round.done.finish(.failure(timers.isClosed ? ClientError.closed : error))
-                if timers.isClosed { return }
-                events.post(.metadataFailed, .warning, "cannot refresh metadata: \(error)")
-                topics.requestRefresh()
-            }
-            let due = clock.monotonic().adding(milliseconds: configuration.metadataAgeMilliseconds)
-            if topics.version != version { backoff.reset() }
-            try await timers.sleep(milliseconds: backoff.next())
-            if topics.wanted.outcome == nil { backoff.reset() }
-            try await timers.wait(for: topics.wanted, until: due)
         }
     }
 }

@@ -35,25 +35,20 @@ extension Cluster {
     /// until `deadline`.
     ///
     /// - Parameters:
-    ///   - route: says for each of the keys whom to ask; it is told whether they have failed once.
+    ///   - route: says for each of the keys whom to ask.
     ///   - ask: the answers of one broker; throws what concerns all of its keys.
-    ///   - anyWillDo: whether some keys' answers are not held back by those that failed for now.
     /// - Returns: an answer or the last failure for each key.
     nonisolated func scatter<Key: Hashable & Comparable & Sendable, Answer: Sendable>(
-        _ keys: [Key], by deadline: MonotonicTime, anyWillDo: Bool = false,
-        route: @Sendable (_ keys: [Key], _ isRetry: Bool) async throws -> [Key: Routed],
+        _ keys: [Key], by deadline: MonotonicTime,
+        route: @Sendable (_ keys: [Key]) async throws -> [Key: Routed],
         ask: @escaping @Sendable (BrokerShare<Key>) async throws -> [Key: Answered<Answer>]
     ) async throws -> [Key: Answered<Answer>] {
         let limits = RetryLimits(deadline, self)
         var answers: [Key: Answered<Answer>] = [:]
         var open = keys
         var backoff = backoff
-        var isRetry = false
         while !open.isEmpty {
-            let routes = try await retrying(by: deadline) { [open, isRetry] in
-                try await route(open, isRetry)
-            }
-            isRetry = true
+            let routes = try await retrying(by: deadline) { [open] in try await route(open) }
             for (key, answer) in await askAll(open, routes, by: deadline, ask) {
                 answers[key] = answer
             }
@@ -63,7 +58,6 @@ extension Cluster {
                 guard case .failure(let error)? = answers[key] else { return false }
                 return limits.allow(error, after: wait)
             }
-            if anyWillDo, open.count < keys.count { break }
             if !open.isEmpty { try await timers.sleep(milliseconds: wait) }
         }
         return answers

@@ -19,26 +19,15 @@ enum CoordinatorKind: Int8, Sendable {
 
 extension Cluster {
     /// Asks the leader of each partition.
-    ///
-    /// - Parameters:
-    ///   - knownWillDo: whether to begin with the leaders that were told last.
-    ///   - anyWillDo: whether some partitions' answers are not held back by those that failed for
-    ///     now.
     nonisolated func askLeaders<Answer: Sendable>(
-        of partitions: [TopicPartition], by deadline: MonotonicTime, knownWillDo: Bool = false,
-        anyWillDo: Bool = false,
+        of partitions: [TopicPartition], by deadline: MonotonicTime,
         _ ask:
             @escaping @Sendable (BrokerShare<TopicPartition>) async throws
             -> [TopicPartition: Answered<Answer>]
     ) async throws -> [TopicPartition: Answered<Answer>] {
         try await scatter(
-            partitions, by: deadline, anyWillDo: anyWillDo,
-            route: { partitions, isRetry in
-                if knownWillDo, !isRetry, let known = await self.knownLeaders(of: partitions) {
-                    return known
-                }
-                return try await self.leaders(of: partitions, by: deadline)
-            }, ask: ask)
+            partitions, by: deadline,
+            route: { try await self.leaders(of: $0, by: deadline) }, ask: ask)
     }
 
     /// Asks the coordinator of each group, or of each transactional id.
@@ -50,8 +39,7 @@ extension Cluster {
     ) async throws -> [ExactString: Answered<Answer>] {
         try await scatter(
             ids.map(\.exact), by: deadline,
-            route: { ids, _ in try await self.coordinators(of: ids.map(\.text), kind, by: deadline)
-            },
+            route: { try await self.coordinators(of: $0.map(\.text), kind, by: deadline) },
             ask: ask)
     }
 
@@ -84,20 +72,6 @@ extension Cluster {
             [group.exact: .success(try await share.connection.call(request, by: deadline))]
         }
         return try (answers[group] ?? .failure(.missing(.group(group)))).get()
-    }
-
-    /// nil where one of them is not known.
-    private func knownLeaders(of partitions: [TopicPartition]) -> [TopicPartition: Routed]? {
-        var routes: [TopicPartition: Routed] = [:]
-        for partition in partitions {
-            let topic = knownTopic(partition.topic)
-            guard
-                let leader = topic?.partitions.first(where: { $0.index == partition.partition })?
-                    .leader
-            else { return nil }
-            routes[partition] = .success(leader)
-        }
-        return routes
     }
 
     private func leaders(

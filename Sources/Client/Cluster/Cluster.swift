@@ -3,7 +3,7 @@ package import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A Kafka cluster as a client sees it: opens a connection to a broker when it is first needed and
-/// again after it was lost, knows leaders and coordinators, and retries what may succeed.
+/// again after it was lost, finds leaders and coordinators, and retries what may succeed.
 ///
 /// A cluster that has never responded fails at once. One that has is waited for until the time
 /// limit of the operation, because its brokers restart now and then.
@@ -15,8 +15,6 @@ package actor Cluster {
     package nonisolated let clock: any Clock
     nonisolated let world: World
     nonisolated let timers: Timers
-    /// The partitions and leaders of the topics in use, readable without awaiting.
-    nonisolated let topics: MetadataCache
     nonisolated let meters: MeterRegistry
     nonisolated let events = EventHub()
     /// Background work. `close` cancels and awaits it.
@@ -53,7 +51,6 @@ package actor Cluster {
         self.world = world
         network = try EventLoopGroup(count: 1, name: "client", world: world)
         timers = Timers(loop: network.loops[0], clock: world.clock)
-        topics = MetadataCache()
         meters = MeterRegistry(clock: world.clock)
         brokers = BrokerDirectory(configuration)
     }

@@ -34,13 +34,13 @@ package struct ClusterMetadata: Sendable {
         package let id: TopicID
         package let isInternal: Bool
         /// In the order of their numbers.
-        package internal(set) var partitions: [Partition]
+        package let partitions: [Partition]
     }
 
     package struct Partition: Sendable, Equatable {
         package let index: PartitionIndex
         /// nil while there is none.
-        package internal(set) var leader: BrokerID?
+        package let leader: BrokerID?
         package let replicas: [BrokerID]
         package let inSync: [BrokerID]
         package var leaderEpoch = LeaderEpoch.none

@@ -142,13 +142,13 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// Sends a request and waits for its response, of which the header has been read. If the task
     /// is cancelled, the response is dropped and the connection stays.
     func exchange<Request: RequestMessage>(
-        _ request: Request, version: Int16, hasResponse: Bool = true, timeoutMilliseconds: Int64,
+        _ request: Request, version: Int16, timeoutMilliseconds: Int64,
         by deadline: MonotonicTime = MonotonicTime(nanoseconds: .max)
     ) async throws -> ByteReader {
         try Task.checkCancellation()
         let response = Promise<ByteReader>()
         let limit = Limit(milliseconds: timeoutMilliseconds, deadline: deadline)
-        let correlation = try send(request, version: version, hasResponse: hasResponse, limit) {
+        let correlation = try send(request, version: version, limit) {
             response.finish($0.mapError { $0 })
         }
         do { return try await response.valueOrCancel() } catch let error as CancellationError {
