@@ -13,6 +13,14 @@ let package = Package(
                 "Server", "Client", "Networking", "Primitives", "Simulation", "Benchmarks",
                 .product(name: "LogCore", package: "apus"),
             ]),
+        .executableTarget(
+            name: "Invoicing",
+            dependencies: [
+                .product(name: "ApusClient", package: "apus"),
+                .product(name: "ApusClientJSON", package: "apus"),
+            ]),
+        .executableTarget(
+            name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),
         .target(name: "Server", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Client", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Networking", dependencies: [.product(name: "LogCore", package: "apus")]),
