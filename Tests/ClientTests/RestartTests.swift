@@ -14,6 +14,11 @@ struct RestartTests {
     /// t + (t + 50) would be 400 or more. (How late a busy machine wakes a pause decides which it is.)
     private let earliestEnd: Int64 = 175
 
+    /// Takes the jitter out of the pauses. With it, one may be longer than `earliestEnd` assumes.
+    private struct ShortestPauses: RandomSource {
+        func next() -> UInt64 { 0 }
+    }
+
     /// Stops the broker, begins `body`, and starts the broker again when it was asked for in vain,
     /// more than once.
     private func withOutage<Result: Sendable>(
@@ -105,7 +110,7 @@ struct RestartTests {
     @Test("a cluster that stays away is said when the time is up, and not before")
     func staysAway() async throws {
         let broker = try TestBroker()
-        try await withCluster(broker.endpoint) { cluster in
+        try await withCluster(broker.endpoint, random: ShortestPauses()) { cluster in
             _ = try await cluster.describe(topics: [])
             broker.stop()
             let start = cluster.clock.monotonic()

@@ -7,7 +7,8 @@ import Testing
 /// What `body` does with a cluster that begins at `endpoint`; closed afterwards.
 func withCluster<Result>(
     _ endpoint: Endpoint, settings: [String: String] = [:],
-    clock: any ApusPrimitives.Clock = PosixClock(), _ body: (Cluster) async throws -> Result
+    clock: any ApusPrimitives.Clock = PosixClock(), random: (any RandomSource)? = nil,
+    _ body: (Cluster) async throws -> Result
 ) async throws -> Result {
     let servers = try #require(BootstrapServers(endpoint.description))
     var configuration = ClusterConfiguration(servers: servers)
@@ -17,7 +18,7 @@ func withCluster<Result>(
     let real = World.posix(log: Mute())
     try configuration.apply(settings, files: real.files)
     let world = World(
-        clock: clock, random: real.random, files: real.files, background: real.background,
+        clock: clock, random: random ?? real.random, files: real.files, background: real.background,
         log: real.log)
     let cluster = try Cluster(configuration, world: world)
     do {
