@@ -89,6 +89,9 @@ public struct ConsumerSettings: Sendable {
     /// when it does ask (`max.poll.interval.ms`).
     public var maxPollInterval = Duration.seconds(300)
 
+    /// For `apus`: a topic that is missing from the metadata is an error at once.
+    package var failsOnMissingTopic = false
+
     // From the client's settings.
     var metadataInterval = Duration.seconds(300)
     var commitTimeout = Duration.seconds(60)

@@ -13,6 +13,7 @@ extension Kafka {
         settings.closeTimeout = min(timeout, .seconds(5))
         settings.consumer.readsCommitted = committed
         settings.consumer.outageTimeout = timeout
+        settings.consumer.failsOnMissingTopic = true
         settings.consumer.fetchMaxWait = .milliseconds(250)
         settings.consumer.maxDecompressedBytes = 1 << 30
         do { return try await body(Kafka(cluster, settings: settings)) } catch let error

@@ -95,6 +95,34 @@ struct ConsumeTests {
         }
     }
 
+    @Test("rule 20: closing keeps its deadline when the broker has fallen silent")
+    func silentBroker() async throws {
+        let cluster = try ScriptedCluster()
+        cluster.setTopic("t", leaders: [0])
+        cluster.script { _, request in
+            guard request.key == .fetch, try request.read(FetchRequest.self).sessionId == 0 else {
+                return nil
+            }
+            var part = FetchResponse.FetchableTopicResponse()
+            (part.topicId, part.partitions) = (TopicID(high: 7, low: 1), [try .records(0..<1)])
+            var response = FetchResponse()
+            (response.sessionId, response.responses) = (5, [part])
+            return request.reply(response)
+        }
+        var settings = cluster.settings
+        // Without the deadline, the request that ends the session would wait for a day.
+        (settings.requestTimeout, settings.operationTimeout) = (.seconds(86_400), .seconds(86_400))
+        settings.closeTimeout = .milliseconds(50)
+        let value = try await withKafka(settings) { kafka in
+            try await kafka.read(topic, from: .offset(0)) { records in
+                for try await record in records { return try record.value }
+                return "nothing"
+            }
+        }
+        #expect(value == "v")
+        withExtendedLifetime(cluster) {}
+    }
+
     /// Consumes until it is cancelled, and keeps what it owns and what it has read.
     private func member(
         _ kafka: Kafka, _ settings: ConsumerSettings, owns: Shared<Int>, seen: Shared<[String]>,

@@ -94,6 +94,15 @@ struct FetcherTests {
         #expect(thrown(rig) == .rejected)
     }
 
+    @Test("a deleted topic is waited for, except by apus", arguments: [false, true])
+    func deleted(fails: Bool) throws {
+        let rig = ConsumerRig(reading: [1]) { $0.failsOnMissingTopic = fails }
+        rig.leaders = []
+        try rig.fetched(.error(.unknownTopicId))
+        rig.wait(50)
+        #expect(thrown(rig) == (fails ? .unknownTopic : nil))
+    }
+
     @Test("a read with an end stops there, even within a batch")
     func end() throws {
         let rig = ConsumerRig(reading: [1], until: .end)

@@ -138,6 +138,10 @@ struct Fetcher: Sendable {
             }
             if let refusal = catalog.refusal(of: partition.topic), refusal.isPermanentForTopic {
                 readers[place].state = .failed(.other(refusal))
+            } else if settings.failsOnMissingTopic,
+                case .missing(let subject)? = catalog.refusal(of: partition.topic)
+            {
+                readers[place].state = .failed(.other(.missing(subject)))
             } else if found == nil, readers[place].backoff.hasLasted(settings.outageLimit, at: now)
             {
                 readers[place].state = .failed(.other(.missing(.partition(partition))))
