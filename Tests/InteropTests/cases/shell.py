@@ -1,13 +1,18 @@
 """The `apus` command beside other clients: what one writes the others read, and groups as they are."""
 
+import subprocess
 import time
+from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
+from subprocess import PIPE
 
 from clients import kcat
 from clients.apus import Apus
 from clients.confluent import Confluent
 from clients.kafka_python import KafkaPython
 from confluent_kafka import Consumer
+from crowd import Member
 from harness import Context, case
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -99,3 +104,60 @@ for protocol in ("classic", "consumer"):
     case(f"apus shows, moves and deletes a group of the {protocol} protocol")(
         partial(life_of_a_group, protocol)
     )
+
+
+@case("apus and librdkafka share a group, whichever leads it")
+def shared_group(context: Context) -> None:
+    apus, topic = Apus(context.apus, context.address), context.topic("apus")
+    group = f"{topic}-group"
+    apus.run("topic", "create", topic, "--partitions", "2")
+    command = [context.apus, "consume", topic, "--group", group, "--follow", "-b", context.address]
+    written: list[str] = []
+    printed: list[str] = []
+
+    def wait_until(what: str, holds: Callable[[dict], bool]) -> None:
+        deadline = time.monotonic() + 60
+        while not holds(described := apus.group(group)):
+            if time.monotonic() > deadline:
+                raise AssertionError(f"{what}: the group is {described}")
+            time.sleep(0.2)
+
+    def has_two_members(described: dict) -> bool:
+        return described["state"] == "Stable" and len(described["members"]) == 2
+
+    def share_two_records() -> None:
+        wait_until("two members", has_two_members)
+        for partition in "01":
+            written.append(f"value {len(written)}")
+            apus.produce(topic, written[-1:], "--partition", partition)
+        wait_until(
+            "all committed",
+            lambda described: sum(p["committed"] or 0 for p in described["partitions"])
+            == len(written),
+        )
+
+    with ExitStack() as running:
+
+        def start_ours() -> subprocess.Popen[str]:
+            process = subprocess.Popen(command, stdout=PIPE, stderr=PIPE, text=True)
+            running.callback(process.kill)
+            return process
+
+        def stop_ours(process: subprocess.Popen[str]) -> None:
+            process.terminate()
+            printed.extend(process.communicate(timeout=60)[0].splitlines())
+
+        # The first member leads the group. When it leaves, the other takes over.
+        ours = start_ours()
+        assert ours.stderr is not None
+        expect("apus has joined", True, "generation 1" in ours.stderr.readline())
+        theirs = Member("confluent-kafka", context.address, group, topic, "range")
+        running.callback(theirs.process.kill)
+        share_two_records()
+        stop_ours(ours)
+        ours = start_ours()
+        share_two_records()
+        stop_ours(ours)
+        theirs.leave()
+    expect("records that apus printed", 2, len(printed))
+    expect("records of both", written, sorted(printed + theirs.values))
