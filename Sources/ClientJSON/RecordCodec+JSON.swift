@@ -5,7 +5,7 @@ extension RecordCodec where Value: Codable & SendableMetatype {
     /// Any `Codable` as JSON, with sorted keys so that equal values have equal bytes. Dates are
     /// written in ISO 8601.
     ///
-    /// For a topic with tombstones, use `.optional(.json)`.
+    /// The nil of an optional type is Kafka's null: no key, or a tombstone.
     public static var json: Self {
         let (encoder, decoder) = (JSONEncoder(), JSONDecoder())
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -16,8 +16,12 @@ extension RecordCodec where Value: Codable & SendableMetatype {
 
     /// JSON with your own strategies. Do not change the encoder or the decoder afterwards.
     public static func json(encoder: JSONEncoder, decoder: JSONDecoder) -> Self {
-        Self(
-            encode: { KafkaBytes(try encoder.encode($0)) },
-            decode: { try decoder.decode(Value.self, from: Data($0)) })
+        let null = Data("null".utf8)
+        return Self(
+            encodeNullable: { value in
+                let data = try encoder.encode(value)
+                return data == null ? nil : KafkaBytes(data)
+            },
+            decodeNullable: { try decoder.decode(Value.self, from: $0.map { Data($0) } ?? null) })
     }
 }

@@ -27,6 +27,7 @@ struct PublicTypeTests {
         try check(.bytes, [] as KafkaBytes?, [])
         try check(.json, Order(id: "a/1", cents: 5), #"{"cents":5,"id":"a/1"}"#)
         try check(.optional(.json), nil as Order?, nil)
+        try check(.json, nil as Order?, nil)
     }
 
     @Test("bytes that a codec cannot read are an error with a kind")
@@ -36,6 +37,7 @@ struct PublicTypeTests {
             { _ = try RecordCodec<String>.utf8.decode(nil) },
             { _ = try RecordCodec<Int32>.integer.decode([1, 2, 3]) },
             { _ = try RecordCodec<Order>.json.decode("{") },
+            { _ = try RecordCodec<Order>.json.decode(nil) },
         ] as [() throws -> Void] {
             #expect(try await errorKind(decode) == .decodingFailed)
         }

@@ -28,19 +28,30 @@ internal import ApusPrimitives
         encode: @escaping @Sendable (Value) throws -> KafkaBytes,
         decode: @escaping @Sendable (KafkaBytes) throws -> Value
     ) {
+        self.init(
+            encodeNullable: encode,
+            decodeNullable: { bytes in
+                guard let bytes else { throw UnexpectedNull() }
+                return try decode(bytes)
+            })
+    }
+
+    /// A codec of your own that decides itself what null means. nil stands for null.
+    public init(
+        encodeNullable encode: @escaping @Sendable (Value) throws -> KafkaBytes?,
+        decodeNullable decode: @escaping @Sendable (KafkaBytes?) throws -> Value
+    ) {
         unsafe self.init(
             lend: { value, borrow in
-                let encoded: KafkaBytes
+                let encoded: KafkaBytes?
                 do { encoded = try encode(value) } catch {
                     throw KafkaError(.encodingFailed, "cannot encode: \(error)", cause: error)
                 }
+                guard let encoded else { return try borrow(nil) }
                 try unsafe encoded.bytes.withUnsafeBytes { try unsafe borrow($0) }
             },
             read: { encoded in
-                let encoded = try required(encoded)
-                do { return try decode(encoded) } catch {
-                    throw KafkaError(.decodingFailed, "cannot decode: \(error)", cause: error)
-                }
+                do { return try decode(encoded) } catch { throw undecodable(error) }
             })
     }
 
@@ -66,10 +77,16 @@ internal import ApusPrimitives
     }
 }
 
+private struct UnexpectedNull: Error, CustomStringConvertible {
+    let description = "the bytes are null; use an optional type"
+}
+
+private func undecodable(_ error: any Error) -> KafkaError {
+    KafkaError(.decodingFailed, "cannot decode: \(error)", cause: error)
+}
+
 private func required(_ bytes: KafkaBytes?) throws -> KafkaBytes {
-    guard let bytes else {
-        throw KafkaError(.decodingFailed, "cannot decode null; use an optional type")
-    }
+    guard let bytes else { throw undecodable(UnexpectedNull()) }
     return bytes
 }
 

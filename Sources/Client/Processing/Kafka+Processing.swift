@@ -58,7 +58,8 @@ extension Kafka {
     ///
     /// On revocation, running handlers finish and their work is committed. If partitions are lost,
     /// their handlers are cancelled. When the task is cancelled, running handlers have
-    /// `closeTimeout` to finish before they are cancelled too.
+    /// `closeTimeout` to finish before they are cancelled too. The record of a cancelled handler is
+    /// read again, even if the handler returns.
     ///
     /// - Parameters:
     ///   - concurrency: the most handlers that run at once.

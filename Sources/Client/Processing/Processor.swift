@@ -227,14 +227,15 @@ final class Processor: Sendable {
         return Running(task: task, stopping: stopping)
     }
 
-    /// Returns false if the partition is given up between two attempts.
+    /// Returns false if the partition is given up before the record is finished.
     private func handle(_ record: RawRecord, until stopping: Promise<Void>) async throws -> Bool {
         if plan.isForeign(record) { return true }
         var failures = 0
         while true {
             do {
                 try await handler(record)
-                return true
+                // A cancelled handler may have returned before its work was complete.
+                return !Task.isCancelled
             } catch {
                 // A handler that was cancelled says nothing about its record.
                 try Task.checkCancellation()

@@ -74,15 +74,19 @@ struct ProcessTests {
         }
     }
 
-    @Test("a handler that outlasts the shutdown is cancelled, and its record is no dead letter")
-    func slowShutdown() async throws {
+    @Test(
+        "a handler that outlasts the shutdown is cancelled, and its record is read again",
+        arguments: [true, false])
+    func slowShutdown(handlerThrows: Bool) async throws {
         try await withJobs(["a0", "b1"], closeTimeout: .milliseconds(20)) { kafka in
             let isWaiting = Shared(false)
             let service = Task {
                 try await kafka.process(jobs, group: "g", deadLetters: "dlt") { record in
                     guard record.offset == 1 else { return }
                     isWaiting.change { $0 = true }
-                    try await Promise<Void>().value
+                    do { try await Promise<Void>().value } catch {
+                        if handlerThrows { throw error }
+                    }
                 }
             }
             try await until { await committed(kafka) == 1 && isWaiting.now }
@@ -211,6 +215,30 @@ struct ProcessTests {
             await stop(one)
             await stop(other)
             #expect(started.now == [0, 1])
+        }
+    }
+
+    @Test("rule 8: a lost partition's handler is cancelled, and its record is not committed")
+    func loss() async throws {
+        try await withJobs(["a0"], closeTimeout: .seconds(3600)) { kafka in
+            var settings = kafka.settings.consumer
+            // The second member with this id fences the first.
+            (settings.groupProtocol, settings.instanceID) = (.classic, "only")
+            (settings.heartbeatInterval, settings.commitMode) = (.milliseconds(20), .manual)
+            let steps = Shared<[String]>([])
+            let service = Task { [settings] in
+                try await kafka.process(jobs, group: "g", settings: settings) { _ in
+                    steps.change { $0.append("started") }
+                    try? await Promise<Void>().value
+                    steps.change { $0.append("cancelled") }
+                }
+            }
+            try await until { steps.now == ["started"] }
+            try await kafka.consume(jobs, group: "g", settings: settings) { _ in
+                try await until { steps.now.count == 2 }
+            }
+            #expect(try await errorKind { try await service.value } == .fenced)
+            #expect(try await kafka.admin.committedOffsets(of: "g").values.allSatisfy { $0 == 0 })
         }
     }
 
