@@ -14,6 +14,11 @@ struct RestartTests {
     /// t + (t + 50) would be 400 or more. (How late a busy machine wakes a pause decides which it is.)
     private let earliestEnd: Int64 = 175
 
+    /// Takes the jitter out of the pauses. With it, one may be longer than `earliestEnd` assumes.
+    private struct ShortestPauses: RandomSource {
+        func next() -> UInt64 { 0 }
+    }
+
     /// Stops the broker, begins `body`, and starts the broker again when it was asked for in vain,
     /// more than once.
     private func withOutage<Result: Sendable>(
@@ -32,8 +37,8 @@ struct RestartTests {
         return try await result
     }
 
-    private func records(_ numbers: Range<Int>) -> [ProducerRecord] {
-        numbers.map { ProducerRecord(value: Bytes("value \($0)")) }
+    private func enqueue(_ numbers: Range<Int>, with kafka: Kafka) async throws {
+        for value in values(numbers) { try await kafka.enqueue(value, to: .text) }
     }
 
     private func values(_ numbers: Range<Int>) -> [String] { numbers.map { "value \($0)" } }
@@ -42,17 +47,21 @@ struct RestartTests {
     func consumer() async throws {
         let broker = try TestBroker(port: LoopbackPort.free())
         try await withCluster(broker.endpoint) { cluster in
-            let producer = Producer(cluster, ProducerConfiguration())
-            let consumer = Consumer(cluster, ConsumerConfiguration())
-            await consumer.assign([partition: .zero])
+            let kafka = cluster.kafka()
             var seen: [String?] = []
-            for round in 0..<3 {
-                if round > 0 {
-                    seen += try await withOutage(of: broker) { try await consumer.values() }
+            let start = [KafkaPartition(partition): ReadStart.offset(0)]
+            _ = try await cluster.topic("t", creating: true)
+            try await kafka.read(start, key: .optional(.bytes), value: .optional(.utf8)) {
+                records in
+                for round in 0..<3 {
+                    if round > 0 { try await withOutage(of: broker) {} }
+                    try await enqueue(round * 10..<round * 10 + 10, with: kafka)
+                    try await kafka.flush()
+                    for try await record in records {
+                        seen.append(try record.value)
+                        if seen.count == round * 10 + 10 { break }
+                    }
                 }
-                try await producer.send(records(round * 10..<round * 10 + 10), to: "t")
-                #expect(await producer.flush().failed == 0)
-                while seen.count < round * 10 + 10 { seen += try await consumer.values() }
             }
             #expect(seen == values(0..<30))
         }
@@ -62,28 +71,25 @@ struct RestartTests {
     func producer() async throws {
         let broker = try TestBroker(port: LoopbackPort.free())
         try await withCluster(broker.endpoint) { cluster in
-            var configuration = ProducerConfiguration()
-            configuration.batchBytes = 500
-            configuration.deliveryMilliseconds = 600_000
-            let producer = Producer(cluster, configuration)
+            let reports = Reports()
+            let kafka = cluster.kafka { ($0.batchSize, $0.interceptors) = (500, [reports]) }
             for round in 0..<2 {
-                try await producer.send(records(round * 1000..<round * 1000 + 700), to: "t")
+                try await enqueue(round * 1000..<round * 1000 + 700, with: kafka)
                 // Some are there, some on their way, most not yet.
-                try await until { await producer.progress.acknowledged > round * 1000 + 20 }
+                try await until { reports.delivered > round * 1000 + 20 }
                 try await withOutage(of: broker) {
-                    let late = records(round * 1000 + 700..<round * 1000 + 1000)
-                    try await producer.send(late, to: "t")
+                    try await enqueue(round * 1000 + 700..<round * 1000 + 1000, with: kafka)
                 }
             }
-            let report = await producer.flush()
-            #expect(report.acknowledged == 2000 && report.failed == 0)
+            try await kafka.flush()
+            #expect(reports.delivered == 2000)
 
             let end = try await Admin(cluster).offsets(of: [partition], at: .latest)
             #expect(try end[partition]?.get() == Offset(2000))
-            let consumer = Consumer(cluster, ConsumerConfiguration())
-            await consumer.assign([partition: .zero])
             var seen: [String?] = []
-            while seen.count < 2000 { seen += try await consumer.values() }
+            try await kafka.read(KafkaTopic("t"), until: .end) { records in
+                for try await record in records { seen.append(record.rawValue?.string) }
+            }
             #expect(seen == values(0..<2000))
         }
     }
@@ -104,7 +110,7 @@ struct RestartTests {
     @Test("a cluster that stays away is said when the time is up, and not before")
     func staysAway() async throws {
         let broker = try TestBroker()
-        try await withCluster(broker.endpoint) { cluster in
+        try await withCluster(broker.endpoint, random: ShortestPauses()) { cluster in
             _ = try await cluster.describe(topics: [])
             broker.stop()
             let start = cluster.clock.monotonic()
@@ -133,20 +139,21 @@ struct RestartTests {
         let broker = try TestBroker()
         try await withCluster(broker.endpoint) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 2))
-            var configuration = ProducerConfiguration()
-            configuration.deliveryMilliseconds = 400
-            configuration.batchBytes = 1
-            let producer = Producer(cluster, configuration)
-            // The topic is asked for, and nothing sent.
-            try await producer.send([], to: "t")
+            let reports = Reports()
+            let kafka = cluster.kafka {
+                ($0.deliveryTimeout, $0.batchSize) = (.milliseconds(400), 1)
+                $0.interceptors = [reports]
+            }
+            try await kafka.prepareToSend(to: "t")
             broker.stop()
             let start = cluster.clock.monotonic()
-            try await producer.send(records(0..<20), to: "t")
-            let report = await producer.flush()
+            try await enqueue(0..<20, with: kafka)
+            await #expect(throws: KafkaError.self) { try await kafka.flush() }
             #expect(cluster.clock.monotonic().milliseconds(since: start) >= earliestEnd)
-            #expect(report.failed == 20 && report.acknowledged == 0)
-            #expect(report.failures.count == 2)
-            #expect(report.failures.values.allSatisfy { $0.isUnreachable })
+            let all = reports.all.now
+            #expect(all.map(\.recordCount).reduce(0, +) == 20 && reports.delivered == 0)
+            #expect(Set(all.map(\.partition)) == [0, 1])
+            #expect(all.allSatisfy { [.unreachable, .timedOut].contains($0.error?.kind) })
         }
     }
 }

@@ -20,6 +20,7 @@ struct ImportTests {
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
         "Server": ["Requests", "Console"],
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Primitives"],
+        "ClientJSON": ["Client", "Foundation"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations",

@@ -1,0 +1,65 @@
+package import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Cluster {
+    /// Asks for the brokers and for topics by name; nil for all topics.
+    ///
+    /// - Parameter creating: the cluster may create topics that do not exist.
+    func metadata(
+        of names: [String]?, creating: Bool = false, by deadline: MonotonicTime
+    ) async throws -> MetadataResponse {
+        var request = MetadataRequest()
+        request.topics = names?.map { name in
+            var topic = MetadataRequest.MetadataRequestTopic()
+            topic.name = name
+            return topic
+        }
+        request.allowAutoTopicCreation = creating
+        let connection = try await anyConnection(by: deadline)
+        let address = connection.address
+        do {
+            // Version 0 has no way to ask for no topic: an empty list means all.
+            let response = try await connection.call(request, by: deadline)
+            try ClientError.check(response.errorCode, "metadata")
+            try response.checkPartitions(from: address)
+            try brokers.accept(response, from: address)
+            return response
+        } catch let error as ClientError {
+            if error.isRefusal(.rebootstrapRequired) {
+                rebootstrap(because: "\(address) asks for it")
+                throw ClientError.connectionLost(address: address, reason: "\(error)")
+            }
+            events.post(.metadataFailed, .warning, "cannot get metadata: \(error)")
+            if case .wrongCluster = error { rebootstrap(because: "\(error)") }
+            if brokers.noteFailure(at: address, now: clock.monotonic()) {
+                rebootstrap(because: "no metadata for \(configuration.rebootstrapMilliseconds) ms")
+            }
+            throw error
+        }
+    }
+
+    /// Asks for a topic; throws `missing` if there is none.
+    ///
+    /// - Parameter creating: the cluster may create it.
+    func topic(_ name: String, creating: Bool = false) async throws -> ClusterMetadata.Topic {
+        let deadline = deadline
+        return try await retrying(by: deadline) {
+            let response = try await self.metadata(of: [name], creating: creating, by: deadline)
+            let topic = try ClusterMetadata(response).topic(name)
+            if topic.partitions.isEmpty { throw ClientError.missing(.topic(name)) }
+            return topic
+        }
+    }
+
+    /// The brokers, and topics by name; nil for all.
+    ///
+    /// - Parameter limit: nil for the cluster's time limit.
+    package func describe(
+        topics: [String]?, by limit: MonotonicTime? = nil
+    ) async throws -> ClusterMetadata {
+        let deadline = limit ?? deadline
+        return try await retrying(by: deadline) {
+            ClusterMetadata(try await self.metadata(of: topics, by: deadline))
+        }
+    }
+}
