@@ -1,9 +1,9 @@
-import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
 @testable import ApusCoordinatorShards
 @testable import ApusMetadata
+@testable import ApusPrimitives
 
 @Suite("Consumer groups: patterns that take more than one step")
 struct PatternSearchTests {
