@@ -80,7 +80,8 @@ package struct ResourceConfiguration: Equatable, Sendable {
 }
 
 extension ResourceConfiguration {
+    /// For looking up known settings, whose names are ASCII. Other names may merge as strings.
     package var dictionary: [String: String] {
-        Dictionary(uniqueKeysWithValues: settings.map { ($0.name, $0.value) })
+        Dictionary(settings.map { ($0.name, $0.value) }, uniquingKeysWith: { $1 })
     }
 }
