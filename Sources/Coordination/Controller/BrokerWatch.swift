@@ -10,34 +10,45 @@ internal import ApusPrimitives
 /// the broker's session.
 ///
 /// States of a broker: *unreached*, *connected*, *lost* (its connection ended), *gone*. Inputs: the
-/// brokers of the metadata; connections. Effect: `gone` is called once for a life of a broker, unless it is
+/// brokers of the metadata; connections. Effect: `gone` is called once for each registration of a broker, unless it is
 /// reached again.
 ///
-/// `@unchecked Sendable`: what changes is touched on `loop` only.
-final class BrokerWatch: @unchecked Sendable {
-    private struct Watched {
+/// Used on the network's first loop only.
+final class BrokerWatch {
+    /// One registration of a broker.
+    private final class Watched {
+        let id: BrokerID
         let epoch: BrokerEpoch
         let endpoint: Endpoint
+        /// Ends when the broker is fenced or registers again.
+        let scope: Scope
         var connection: (any Connection)?
-        var wasReached = false
+        /// When the last connection was opened; nil if the broker was never reached.
         var connected: MonotonicTime?
-        /// Consecutive connections that ended within a second, or were refused before the first one.
-        var shortOnes = 0
+        /// Grows with each connection that ends within a second, or is refused before the first one.
+        var backoff = Backoff(2 * shortDelay...longDelay)
         var refusals = 0
+
+        init(_ broker: BrokerImage, at endpoint: Endpoint, on loop: any EventLoop) {
+            (id, epoch, self.endpoint) = (broker.id, broker.epoch, endpoint)
+            scope = Scope(on: loop)
+        }
     }
 
-    /// Between two attempts to reach a broker whose connection has ended, and any other, in milliseconds.
-    private static let (pause, longPause): (Int64, Int64) = (100, 2000)
+    /// Milliseconds before a refusal is confirmed, and the most between any two attempts.
+    private static let (shortDelay, longDelay): (Int64, Int64) = (100, 2000)
     private static let refusalsOfGone = 2
 
     private let network: any Network
     private let loop: any EventLoop
-    /// That of this process.
+    /// The broker in this process.
     private let own: BrokerID?
     private let gone: (BrokerID, BrokerEpoch) -> Void
     private var watched: [BrokerID: Watched] = [:]
 
-    /// - Parameter gone: called on the network's first loop.
+    /// In an order that does not change from run to run.
+    private var inOrder: [Watched] { watched.values.sorted { $0.id < $1.id } }
+
     init(
         network: any Network, own: BrokerID?, gone: @escaping (BrokerID, BrokerEpoch) -> Void
     ) {
@@ -49,82 +60,66 @@ final class BrokerWatch: @unchecked Sendable {
 
     /// Brokers whose processes have ended, as far as is known.
     var allGone: [(BrokerID, BrokerEpoch)] {
-        watched.filter { $0.value.refusals >= Self.refusalsOfGone }.map {
-            ($0.key, $0.value.epoch)
-        }.sorted { $0.0 < $1.0 }
+        inOrder.filter { $0.refusals >= Self.refusalsOfGone }.map { ($0.id, $0.epoch) }
     }
 
-    /// The metadata has other brokers. From any thread.
+    /// Follows a change of the brokers in the metadata.
     func update(_ brokers: SharedMap<BrokerID, BrokerImage>) {
-        loop.execute { [self] in
-            // In an order that does not change from run to run.
-            for (id, one) in watched.sorted(by: { $0.key < $1.key })
-            where brokers[id]?.epoch != one.epoch || brokers[id]?.isFenced != false {
-                watched[id] = nil
-                one.connection?.close("broker \(id) is not watched any more")
-            }
-            for broker in brokers.values where broker.id != own && !broker.isFenced {
-                let id = broker.id
-                guard watched[id] == nil, let address = broker.endpoints.first else { continue }
-                let endpoint = Endpoint(host: address.host, port: address.port)
-                watched[id] = Watched(epoch: broker.epoch, endpoint: endpoint)
-                connect(id, broker.epoch)
-            }
+        for one in inOrder
+        where brokers[one.id]?.epoch != one.epoch || brokers[one.id]?.isFenced != false {
+            watched[one.id] = nil
+            one.scope.end()
+            one.connection.take()?.close("broker \(one.id) is not watched any more")
+        }
+        for broker in brokers.values where broker.id != own && !broker.isFenced {
+            guard watched[broker.id] == nil, let address = broker.endpoints.first else { continue }
+            let endpoint = Endpoint(host: address.host, port: address.port)
+            let one = Watched(broker, at: endpoint, on: loop)
+            watched[broker.id] = one
+            connect(to: one)
         }
     }
 
-    private func connect(_ id: BrokerID, _ epoch: BrokerEpoch) {
-        guard let one = watched[id], one.epoch == epoch, one.connection == nil else { return }
+    private func connect(to one: Watched) {
+        let opened = one.scope.callback { [loop] (connection: any Connection) in
+            if one.connected == nil { one.backoff.reset() }
+            (one.connection, one.connected, one.refusals) = (connection, loop.now, 0)
+        } late: {
+            $0.close("broker \(one.id) is not watched any more")
+        }
+        let closed = one.scope.signal { [weak self] in self?.lost(one) }
         network.connect(
             to: one.endpoint, on: loop, options: ConnectionOptions(),
-            timeoutMilliseconds: Self.longPause,
-            makeHandler: { [self] connection in
-                if watched[id]?.epoch == epoch {
-                    watched[id]?.connection = connection
-                    if watched[id]?.wasReached == false { watched[id]?.shortOnes = 0 }
-                    watched[id]?.wasReached = true
-                    watched[id]?.connected = loop.now
-                    watched[id]?.refusals = 0
-                } else {
-                    loop.execute { connection.close("broker \(id) is not watched any more") }
-                }
-                return WatchedConnection { [weak self] in self?.lost(id, epoch) }
+            timeoutMilliseconds: Self.longDelay,
+            makeHandler: { connection in
+                opened(connection)
+                return WatchedConnection(closed)
             },
-            failed: { [self] in failed($0, id, epoch) })
+            failed: one.scope.callback { [self] in failed(one, $0) })
     }
 
-    private func lost(_ id: BrokerID, _ epoch: BrokerEpoch) {
-        guard let one = watched[id], one.epoch == epoch else { return }
-        watched[id]?.connection = nil
-        guard let connected = one.connected, loop.now < connected.adding(milliseconds: 1000) else {
-            watched[id]?.shortOnes = 0
-            return connect(id, epoch)
-        }
-        // The broker may have a limit of connections, and end each at once.
-        watched[id]?.shortOnes += 1
-        let pause = Self.pause << Int64(min(one.shortOnes, 10))
-        connect(id, epoch, after: min(pause, Self.longPause))
+    private func connect(to one: Watched, after delay: Int64) {
+        one.scope.schedule(after: delay) { [self] in connect(to: one) }
     }
 
-    private func connect(_ id: BrokerID, _ epoch: BrokerEpoch, after pause: Int64) {
-        _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [weak self] in
-            self?.connect(id, epoch)
+    private func lost(_ one: Watched) {
+        one.connection = nil
+        // The broker may be at its limit of connections, and close each at once.
+        if let connected = one.connected, loop.now < connected.adding(milliseconds: 1000) {
+            return connect(to: one, after: one.backoff.next())
         }
+        one.backoff.reset()
+        connect(to: one)
     }
 
-    private func failed(_ error: NetworkError, _ id: BrokerID, _ epoch: BrokerEpoch) {
-        guard let one = watched[id], one.epoch == epoch else { return }
-        var pause = Self.longPause
-        if case .refused = error, one.wasReached {
-            watched[id]?.refusals += 1
-            if one.refusals + 1 < Self.refusalsOfGone { pause = Self.pause }
-            if one.refusals + 1 == Self.refusalsOfGone { gone(id, epoch) }
-        } else if case .refused = error {
-            // A broker listens only once it is unfenced. Until it is reached, its death costs a whole session.
-            watched[id]?.shortOnes += 1
-            pause = min(Self.pause << Int64(min(one.shortOnes, 10)), Self.longPause)
-        }
-        connect(id, epoch, after: pause)
+    private func failed(_ one: Watched, _ error: NetworkError) {
+        guard case .refused = error else { return connect(to: one, after: Self.longDelay) }
+        // A broker listens only once it is unfenced. Until it is reached, its death costs a whole session.
+        if one.connected == nil { return connect(to: one, after: one.backoff.next()) }
+        one.refusals += 1
+        if one.refusals == Self.refusalsOfGone { gone(one.id, one.epoch) }
+        connect(
+            to: one, after: one.refusals < Self.refusalsOfGone ? Self.shortDelay : Self.longDelay)
     }
 }
 

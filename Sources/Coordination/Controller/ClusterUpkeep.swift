@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 package struct ControllerIntervals: Sendable {
     /// How long a broker is taken for alive after a heartbeat.
     package let session: Int64
-    /// Between two looks at partitions that their first replica does not lead.
+    /// Between two checks for partitions that their first replica does not lead.
     package let rebalance: Int64?
     /// Between two records that say nothing.
     let noOp: Int64?
@@ -28,92 +28,64 @@ package struct ControllerIntervals: Sendable {
 /// - Records without content are written, where the operator wants them (`metadata.max.idle.interval.ms`).
 /// - The metadata gets the `min.insync.replicas` that eligible leader replicas need.
 ///
-/// Inputs: `start` and `stop`, as the controller becomes active and ceases to be; `look`, when records call for it; time.
-/// Effects: decisions. One that comes too late is refused by the controller.
-///
-/// `@unchecked Sendable`: what changes is touched on `loop` only.
-final class ClusterUpkeep: @unchecked Sendable {
-    /// Partitions that change their leader in one look.
+/// One value serves one leadership, on the quorum's loop. Inputs: `start`; `scheduleCheck`, when records call for it;
+/// time. Effects: decisions.
+final class ClusterUpkeep {
+    /// Partitions that change their leader in one rebalance.
     private static let rebalanceLimit = 1000
 
-    weak var controller: ControllerDriver?
-    /// Set before the controller starts; nil on a node that can have no peers.
-    var elections: ComparedElections?
-    private let loop: any EventLoop
+    private weak var controller: ControllerDriver?
+    private let leadership: Scope
+    /// nil on a node that can have no peers.
+    private let elections: ComparedElections?
     private let log: any LogSink
     private let intervals: ControllerIntervals
-    private var rebalanceTimer: TimerToken?
-    private var noOpTimer: TimerToken?
-    private var willLook = false
+    private var isCheckScheduled = false
 
-    init(loop: any EventLoop, log: any LogSink, _ intervals: ControllerIntervals) {
-        self.loop = loop
+    init(
+        for controller: ControllerDriver, in leadership: Scope, elections: ComparedElections?,
+        log: any LogSink, _ intervals: ControllerIntervals
+    ) {
+        self.controller = controller
+        self.leadership = leadership
+        self.elections = elections
         self.log = log
         self.intervals = intervals
     }
 
     func start() {
-        scheduleRebalance()
-        scheduleNoOp()
-        look()
-    }
-
-    func stop() {
-        if let rebalanceTimer { loop.cancel(rebalanceTimer) }
-        rebalanceTimer = nil
-        if let noOpTimer { loop.cancel(noOpTimer) }
-        noOpTimer = nil
-    }
-
-    /// Something may be to be done: soon, but not within the decision that is under way.
-    func look() {
-        if willLook { return }
-        willLook = true
-        loop.execute { [weak self] in
-            self?.willLook = false
-            self?.controller?.submit(
-                { machine, _ in machine.recordMinimumInSync() }, answer: { _ in })
-            self?.growInternalTopics()
-            self?.awaitUncleanElection()
-            self?.elections?.check()
+        submit(every: intervals.rebalance) { machine in
+            // A single broker already leads all its partitions.
+            if machine.image.brokers.count < 2 { return Decision(ElectLeadersResponse()) }
+            var request = ElectLeadersRequest()
+            request.topicPartitions = nil
+            return machine.electLeaders(request, limit: Self.rebalanceLimit)
         }
+        submit(every: intervals.noOp) { _ in Decision((), records: [.noOp(NoOpRecord())]) }
+        scheduleCheck()
     }
 
-    /// Names the leaders of an unclean election, and passes any other request on as it is. Calls `done`
-    /// once, on any thread.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func prepare<Request: ControllerRequest>(
-        _ request: Request, _ done: @escaping @Sendable (Result<Request, Refusal>) -> Void
+    /// Checks for work after the decision that is under way.
+    func scheduleCheck() {
+        if exchange(&isCheckScheduled, with: true) { return }
+        let check = leadership.signal { [self] in
+            isCheckScheduled = false
+            controller?.submit({ machine, _ in machine.recordMinimumInSync() }, answer: { _ in })
+            growInternalTopics()
+            awaitUncleanElection()
+            elections?.check()
+        }
+        check()
+    }
+
+    private func submit<Response: Sendable>(
+        every interval: Int64?,
+        _ decide: @escaping @Sendable (ControllerMachine) -> Decision<Response>
     ) {
-        guard let election = request as? ElectLeadersRequest, election.isUnclean, let elections
-        else { return done(.success(request)) }
-        elections.nameLeaders(in: election) { done($0.map { $0 as? Request ?? request }) }
-    }
-
-    /// A broker alone leads all it has.
-    private func scheduleRebalance() {
-        guard let interval = intervals.rebalance else { return }
-        let time = loop.now.adding(milliseconds: interval)
-        rebalanceTimer = loop.schedule(at: time) { [weak self] in
-            self?.controller?.submit(
-                { machine, _ -> Decision<ElectLeadersResponse> in
-                    var request = ElectLeadersRequest()
-                    request.topicPartitions = nil
-                    return machine.image.brokers.count < 2
-                        ? Decision(ElectLeadersResponse())
-                        : machine.electLeaders(request, limit: Self.rebalanceLimit)
-                }, answer: { _ in })
-            self?.scheduleRebalance()
-        }
-    }
-
-    private func scheduleNoOp() {
-        guard let interval = intervals.noOp else { return }
-        let time = loop.now.adding(milliseconds: interval)
-        noOpTimer = loop.schedule(at: time) { [weak self] in
-            self?.controller?.submit(
-                { _, _ in Decision((), records: [.noOp(NoOpRecord())]) }, answer: { _ in })
-            self?.scheduleNoOp()
+        guard let interval else { return }
+        leadership.schedule(after: interval) { [self] in
+            controller?.submit({ machine, _ in decide(machine) }, answer: { _ in })
+            submit(every: interval, decide)
         }
     }
 
@@ -132,13 +104,10 @@ final class ClusterUpkeep: @unchecked Sendable {
     private func awaitUncleanElection() {
         controller?.submit(
             { machine, _ in Decision(machine.partitionsForUncleanElection) },
-            answer: { [weak self] result in
-                guard let self, let found = try? result.get(), !found.isEmpty else { return }
-                loop.execute { [self] in
-                    _ = loop.schedule(at: loop.now.adding(milliseconds: intervals.session)) {
-                        [weak self] in
-                        self?.elections?.electUncleanly(found)
-                    }
+            answer: leadership.callback { [self] result in
+                guard let found = try? result.get(), !found.isEmpty else { return }
+                leadership.schedule(after: intervals.session) { [elections] in
+                    elections?.electUncleanly(found)
                 }
             })
     }

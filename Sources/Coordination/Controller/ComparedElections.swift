@@ -11,30 +11,30 @@ internal import ApusWireProtocol
 ///
 /// Inputs: `check`, when the metadata has changed; unclean elections; responses of brokers; time.
 /// Effects: decisions. The controller checks each against the current metadata, so a late one is harmless.
-///
-/// `@unchecked Sendable`: what changes is touched on `loop` only.
-final class ComparedElections: @unchecked Sendable {
+/// Used on the quorum's loop only.
+final class ComparedElections {
     /// Between two surveys, in milliseconds.
-    private static let pauses: ClosedRange<Int64> = 10...1000
+    private static let surveyBackoff = Backoff(10...1000)
     /// How long an unclean election asks a live replica again, in milliseconds.
     private static let patience: Int64 = 10_000
 
     private weak var controller: ControllerDriver?
     private let survey: LogEndSurvey
     private let log: any LogSink
+    /// Outlasts each leadership, because a request for an election needs its response in any case.
+    private let scope: Scope
     /// Pending elections are being surveyed, or will be after a pause.
     private var isChecking = false
     private var needsAnotherCheck = false
-    private var pause = pauses.lowerBound
+    private var backoff = surveyBackoff
     /// The partitions in the last warning about absent replicas.
     private var reportedWaiting: [TopicPartition] = []
-
-    private var loop: any EventLoop { survey.network.loops[0] }
 
     init(controller: ControllerDriver, survey: LogEndSurvey, log: any LogSink) {
         self.controller = controller
         self.survey = survey
         self.log = log
+        scope = Scope(on: survey.network.loops[0])
     }
 
     // MARK: Elections that nobody asked for
@@ -67,9 +67,10 @@ final class ComparedElections: @unchecked Sendable {
                         + elected.firstFew)
             }
             let silent = comparisons.filter { !$0.isComplete }.map(\.id)
-            // Once, just before the pause stops growing.
-            if !silent.isEmpty, pause < Self.pauses.upperBound, 2 * pause >= Self.pauses.upperBound
-            {
+            // Once, just before the delay stops growing.
+            var next = backoff
+            _ = next.next()
+            if !silent.isEmpty, next.isAtLimit, !backoff.isAtLimit {
                 warn("a live replica does not report where its log ends", silent)
             }
             endCheck(retrying: elected.count < comparisons.count)
@@ -78,15 +79,14 @@ final class ComparedElections: @unchecked Sendable {
 
     private func endCheck(retrying: Bool) {
         guard retrying else {
-            (isChecking, pause) = (false, Self.pauses.lowerBound)
+            (isChecking, backoff) = (false, Self.surveyBackoff)
             if needsAnotherCheck { check() }
             return
         }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [weak self] in
-            self?.isChecking = false
-            self?.check()
+        scope.schedule(after: backoff.next()) { [self] in
+            isChecking = false
+            check()
         }
-        pause = min(2 * pause, Self.pauses.upperBound)
     }
 
     private func report(waiting: [TopicPartition]) {
@@ -124,10 +124,10 @@ final class ComparedElections: @unchecked Sendable {
         }
     }
 
-    /// Names the best live replica for each partition for which the request names none. From any thread.
+    /// Names the best live replica for each partition for which the request names none.
     func nameLeaders(
         in request: ElectLeadersRequest,
-        _ done: @escaping @Sendable (Result<ElectLeadersRequest, Refusal>) -> Void
+        _ done: @escaping (Result<ElectLeadersRequest, Refusal>) -> Void
     ) {
         compareLive {
             $0.comparisons(for: request)
@@ -145,7 +145,7 @@ final class ComparedElections: @unchecked Sendable {
 
     private func compareLive(
         _ find: @escaping @Sendable (ControllerMachine) -> [LogComparison],
-        then done: @escaping @Sendable (Result<[LogComparison], Refusal>) -> Void
+        then done: @escaping (Result<[LogComparison], Refusal>) -> Void
     ) {
         decide {
             Decision(find($0))
@@ -153,7 +153,7 @@ final class ComparedElections: @unchecked Sendable {
             guard case .success(let all) = result else { return done(result) }
             // An only live replica has nothing to be compared with.
             let alone = all.filter { $0.brokers.count == 1 }
-            let deadline = loop.now.adding(milliseconds: Self.patience)
+            let deadline = scope.loop.now.adding(milliseconds: Self.patience)
             complete(all.filter { $0.brokers.count > 1 }, by: deadline) {
                 done(.success(alone + $0))
             }
@@ -162,14 +162,14 @@ final class ComparedElections: @unchecked Sendable {
 
     private func complete(
         _ comparisons: [LogComparison], by deadline: MonotonicTime,
-        pause: Int64 = pauses.lowerBound, _ done: @escaping @Sendable ([LogComparison]) -> Void
+        backoff: Backoff = surveyBackoff, _ done: @escaping ([LogComparison]) -> Void
     ) {
         survey.run(comparisons) { [self] comparisons in
-            let next = loop.now.adding(milliseconds: pause)
+            var backoff = backoff
+            let next = scope.loop.now.adding(milliseconds: backoff.next())
             if next >= deadline || comparisons.allSatisfy(\.isComplete) { return done(comparisons) }
-            _ = loop.schedule(at: next) { [weak self] in
-                self?.complete(
-                    comparisons, by: deadline, pause: min(2 * pause, Self.pauses.upperBound), done)
+            scope.schedule(at: next) { [self] in
+                complete(comparisons, by: deadline, backoff: backoff, done)
             }
         }
     }
@@ -177,10 +177,10 @@ final class ComparedElections: @unchecked Sendable {
     /// Submits a decision, and goes on with its result on the loop.
     private func decide<Response: Sendable>(
         _ decide: @escaping @Sendable (ControllerMachine) -> Decision<Response>,
-        then next: @escaping @Sendable (Result<Response, Refusal>) -> Void
+        then next: @escaping (Result<Response, Refusal>) -> Void
     ) {
         controller?.submit(
             { machine, _ in decide(machine) },
-            answer: { [loop] result in loop.execute { next(result) } })
+            answer: scope.callback(next))
     }
 }

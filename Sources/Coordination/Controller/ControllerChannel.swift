@@ -10,10 +10,15 @@ package import ApusWireProtocol
 /// Where there is none at the moment, or it cannot be reached, a request waits and tries again, for
 /// as long as it may. A request whose response was lost is sent again. A client's request carries a
 /// `Forwarding`, by which the controller gives it the result of the first attempt.
-///
-/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
-package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
-    private static let pauses: ClosedRange<Int64> = 10...1000
+package final class ControllerChannel: ControllerAccess, Sendable {
+    private final class State {
+        /// To the controller that was asked last.
+        var link: PeerLink?
+        let leaderCheck: Alarm
+
+        init(in scope: Scope) { leaderCheck = Alarm(in: scope) }
+    }
+
     /// Between two checks whether the controller that owes a response has a successor.
     private static let leaderCheckMilliseconds: Int64 = 100
 
@@ -21,11 +26,11 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
     private let quorum: QuorumDriver
     private let peers: QuorumPeers
     private let feed: MetadataFeed
-    /// To the controller that was asked last.
-    private var link: PeerLink?
-    private var leaderCheck: TimerToken?
+    private let scope: Scope
+    private let bound: LoopBound<State>
 
     private var loop: any EventLoop { quorum.loop }
+    private var state: State { bound.value }
 
     package init(
         local: ControllerDriver, quorum: QuorumDriver, peers: QuorumPeers, feed: MetadataFeed
@@ -34,6 +39,8 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         self.quorum = quorum
         self.peers = peers
         self.feed = feed
+        scope = Scope(on: quorum.loop)
+        bound = LoopBound(State(in: scope), on: quorum.loop)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -49,7 +56,7 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
                 first.origin.forwarding = Forwarding(id: quorum.log.world.random.next())
                 first.targets = request.targets(in: feed.newest)
             }
-            attempt(first, pause: Self.pauses.lowerBound)
+            attempt(first)
         }
     }
 
@@ -59,6 +66,7 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         let deadline: MonotonicTime
         let answer: @Sendable (Result<Request.Response, Refusal>) -> Void
         var targets: [ExactString: UUID128] = [:]
+        var backoff = Backoff(10...1000)
 
         /// The attempt after one that may have been carried out.
         var repeated: Attempt {
@@ -68,11 +76,11 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         }
     }
 
-    private func attempt<Request>(_ attempt: Attempt<Request>, pause: Int64) {
+    private func attempt<Request>(_ attempt: Attempt<Request>) {
         let request = attempt.request.sent(knowing: feed.newest)
         let origin = attempt.origin
         let retry: @Sendable (Refusal) -> Void = { [self] refusal in
-            loop.execute { [self] in tryAgain(attempt.repeated, after: pause, refusal) }
+            loop.execute { [self] in tryAgain(attempt.repeated, refusal) }
         }
         let succeed: @Sendable (Request.Response) -> Void = { response in
             guard Request.isOutdated(response) else { return attempt.answer(.success(response)) }
@@ -90,7 +98,7 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         }
         guard let leader = quorum.machine.knownLeader, let link = peers.link(to: leader) else {
             let refusal = Refusal(.notController, "no active controller is known")
-            return tryAgain(attempt, after: pause, refusal)
+            return tryAgain(attempt, refusal)
         }
         use(link)
         // Not the limit that a client gives: its end would have the requests of others carried out twice.
@@ -119,27 +127,20 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         watchLeader()
     }
 
-    /// Who waits for a controller that is silent, but not gone, asks its successor.
+    /// Requests that wait for a controller that is silent, but not gone, move on to its successor.
     private func use(_ next: PeerLink?) {
-        let last = link
-        link = next
-        if let last, last !== next { last.close() }
+        if let last = exchange(&state.link, with: next), last !== next { last.close() }
     }
 
     /// Keeps a timer running for as long as requests wait on the link. There may be no further request
     /// that would notice a new controller.
     private func watchLeader() {
-        guard link?.isIdle == false else {
-            if let timer = leaderCheck.take() { loop.cancel(timer) }
-            return
-        }
-        if leaderCheck != nil { return }
-        let time = loop.now.adding(milliseconds: Self.leaderCheckMilliseconds)
-        leaderCheck = loop.schedule(at: time) { [weak self] in self?.checkLeader() }
+        guard state.link?.isIdle == false else { return state.leaderCheck.cancel() }
+        if state.leaderCheck.isSet { return }
+        state.leaderCheck.set(after: Self.leaderCheckMilliseconds) { [self] in checkLeader() }
     }
 
     private func checkLeader() {
-        leaderCheck = nil
         if case .leader = quorum.machine.role {
             use(nil)
         } else if let next = quorum.machine.knownLeader.flatMap({ peers.link(to: $0) }) {
@@ -148,16 +149,13 @@ package final class ControllerChannel: ControllerAccess, @unchecked Sendable {
         watchLeader()
     }
 
-    private func tryAgain<Request>(
-        _ attempt: Attempt<Request>, after pause: Int64, _ refusal: Refusal
-    ) {
-        let time = loop.now.adding(milliseconds: pause)
+    private func tryAgain<Request>(_ attempt: Attempt<Request>, _ refusal: Refusal) {
+        var attempt = attempt
+        let time = loop.now.adding(milliseconds: attempt.backoff.next())
         if time >= attempt.deadline {
             return attempt.answer(.failure(Refusal(.requestTimedOut, refusal.message)))
         }
-        _ = loop.schedule(at: time) { [self] in
-            self.attempt(attempt, pause: min(2 * pause, Self.pauses.upperBound))
-        }
+        scope.schedule(at: time) { [self] in self.attempt(attempt) }
     }
 }
 

@@ -14,9 +14,7 @@ internal import Synchronization
 /// wait for each other. Each is answered when its records are committed, and where the node is a broker,
 /// too, published there: whoever asks this broker next sees them. What is not committed when leadership ends is refused,
 /// for nobody knows what becomes of it.
-///
-/// `@unchecked Sendable`: what changes is touched on the quorum's loop only, or atomic.
-package final class ControllerDriver: QuorumObserver, ControllerAccess, @unchecked Sendable {
+package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable {
     private enum Phase: Equatable {
         case inactive
         case waking(LeaderEpoch)
@@ -31,10 +29,30 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     }
 
     /// A decision that is not committed yet.
-    private struct Undecided {
+    private struct Uncommitted {
         let end: Offset
         let answer: @Sendable () -> Void
         let refuse: @Sendable (Refusal) -> Void
+    }
+
+    private final class State {
+        var phase = Phase.inactive
+        /// From the start of *waking* to the end of *active*.
+        var leadership: Scope?
+        /// These three are nil unless active.
+        var machine: ControllerMachine?
+        var upkeep: ClusterUpkeep?
+        var sessionTimer: Alarm?
+        var sessions: BrokerSessions
+        /// Brokers that have sent this controller a request since it became active.
+        var heard: Set<BrokerID> = []
+        var watch: BrokerWatch?
+        var elections: ComparedElections?
+        /// Jobs that wait until the controller is active.
+        var early: [Job] = []
+        var uncommitted = OffsetWaits<Uncommitted>()
+
+        init(sessionTimeout: Int64) { sessions = BrokerSessions(timeout: sessionTimeout) }
     }
 
     /// Requests that may wait for an answer; one more is refused.
@@ -48,24 +66,26 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     /// Lives as long as this controller does, so it has no session.
     private let ownBroker: BrokerID?
     private let failed: @Sendable (String) -> Void
+    private let intervals: ControllerIntervals
 
-    private var phase = Phase.inactive
-    /// nil unless active.
-    private var machine: ControllerMachine?
-    private var sessions: BrokerSessions
-    /// Brokers that have asked this controller for something since it is the active one.
-    private var heard: Set<BrokerID> = []
-    private var watch: BrokerWatch?
-    private var sessionTimer: (deadline: MonotonicTime, token: TimerToken)?
-    private let upkeep: ClusterUpkeep
+    private let bound: LoopBound<State>
     private let mutations = MutationThrottle()
-    private var early: [Job] = []
-    private var undecided = Queue<Undecided>()
     private let waitingCount = Atomic<Int>(0)
     private let decides = Atomic<Bool>(false)
     private let uncleanCount = Atomic<Int>(0)
 
     private var loop: any EventLoop { quorum.loop }
+    private var state: State { bound.value }
+
+    /// nil on a node that can have no peers.
+    private var elections: ComparedElections? {
+        if state.elections == nil, !settings.isAlone {
+            state.elections = ComparedElections(
+                controller: self, survey: LogEndSurvey(network: quorum.peers.network),
+                log: world.log)
+        }
+        return state.elections
+    }
 
     /// - Parameters:
     ///   - ownBroker: the broker in this process, if there is one.
@@ -82,27 +102,23 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
         self.schema = schema
         self.ownBroker = ownBroker
         self.failed = failed
-        sessions = BrokerSessions(timeout: intervals.session)
-        upkeep = ClusterUpkeep(loop: quorum.loop, log: world.log, intervals)
-        upkeep.controller = self
-        if !settings.isAlone {
-            upkeep.elections = ComparedElections(
-                controller: self, survey: LogEndSurvey(network: quorum.peers.network),
-                log: world.log)
-        }
+        self.intervals = intervals
+        bound = LoopBound(State(sessionTimeout: intervals.session), on: quorum.loop)
     }
 
-    /// Looks after the brokers' processes, too. Before anything else is called.
+    /// Watches the brokers' processes, too. Call this before anything else.
     ///
     /// - Parameter network: the quorum's.
     package func watchBrokers(over network: any Network) {
-        let watch = BrokerWatch(network: network, own: ownBroker) { [weak self] id, epoch in
-            self?.fenceGone(id, epoch)
+        bound.execute { [self] state in
+            state.watch = BrokerWatch(network: network, own: ownBroker) { [weak self] id, epoch in
+                self?.fenceGone(id, epoch)
+            }
         }
-        self.watch = watch
-        feed.follow { before, now in
-            // That costs nothing where nothing has changed them.
-            if now.brokers != before.brokers { watch.update(now.brokers) }
+        feed.follow { [weak self] before, now in
+            // The comparison costs nothing if the brokers have not changed.
+            if now.brokers == before.brokers { return }
+            self?.bound.execute { $0.watch?.update(now.brokers) }
         }
     }
 
@@ -119,10 +135,14 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
         _ request: Request, from origin: RequestOrigin,
         _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
     ) {
-        upkeep.prepare(request) { [self] result in
-            switch result {
-            case .success(let prepared): decide(prepared, from: origin, answer)
-            case .failure(let refusal): answer(.failure(refusal))
+        guard let election = request as? ElectLeadersRequest, election.isUnclean, !settings.isAlone
+        else { return decide(request, from: origin, answer) }
+        loop.execute { [self] in
+            elections?.nameLeaders(in: election) { [self] result in
+                switch result {
+                case .success(let named): decide(named as? Request ?? request, from: origin, answer)
+                case .failure(let refusal): answer(.failure(refusal))
+                }
             }
         }
     }
@@ -140,8 +160,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
             }, answer: answer,
             decided: { [self] response in
                 if let broker = request.livingBroker(response) {
-                    heard.insert(broker)
-                    noteLife(of: broker)
+                    state.heard.insert(broker)
+                    renewSession(of: broker)
                 }
             })
     }
@@ -179,16 +199,17 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     }
 
     private func run(_ job: Job) {
-        switch phase {
+        switch state.phase {
         case .inactive: job.refuse(Self.notController)
         case .stopped(let reason): job.refuse(Refusal(.kafkaStorageError, reason))
-        case .waking: early.append(job)
+        case .waking: state.early.append(job)
         case .active:
             do throws(MetadataLogError) {
                 guard let answer = try job.decide() else { return job.refuse(Self.notController) }
                 // A decision without records may rest on others that are not committed yet.
-                undecided.append(
-                    Undecided(end: quorum.nextOffset, answer: answer, refuse: job.refuse))
+                let end = quorum.nextOffset
+                state.uncommitted.append(
+                    Uncommitted(end: end, answer: answer, refuse: job.refuse), until: end)
                 release(upTo: quorum.machine.highWatermark ?? .zero)
             } catch {
                 // The caller retries at the next controller.
@@ -215,7 +236,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     private func carryOut<Response>(
         _ decide: (ControllerMachine, DecisionContext) -> Decision<Response>
     ) throws(MetadataLogError) -> Response? {
-        guard case .active(let epoch) = phase, let (decision, batches) = try plan(decide) else {
+        guard case .active(let epoch) = state.phase, let (decision, batches) = try plan(decide)
+        else {
             return nil
         }
         if decision.writesVoters { quorum.step(.dynamicVotersAsked) }
@@ -223,21 +245,23 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
             let base = quorum.nextOffset
             guard try quorum.append(batch, epoch: epoch) else { return nil }
             do throws(MetadataReplayError) {
-                try machine?.replay(batch.records, at: base, epoch: epoch)
+                try state.machine?.replay(batch.records, at: base, epoch: epoch)
             } catch {
                 throw .replay(error)
             }
         }
         // An append may end the leadership. Then another leader's records can be committed at these offsets.
-        guard phase == .active(epoch) else { return nil }
+        guard state.phase == .active(epoch) else { return nil }
         for case .partitionChange(let change) in decision.records
         where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
             uncleanCount.add(1, ordering: .relaxed)
         }
         // Who acts on changes follows the committed records.
-        _ = machine?.takeChanges()
+        _ = state.machine?.takeChanges()
         let records = batches.lazy.flatMap(\.records)
-        if records.contains(where: { machine?.callsForUpkeep($0) == true }) { upkeep.look() }
+        if records.contains(where: { state.machine?.callsForUpkeep($0) == true }) {
+            state.upkeep?.scheduleCheck()
+        }
         return decision.response
     }
 
@@ -245,8 +269,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     private func plan<Response>(
         _ decide: (ControllerMachine, DecisionContext) -> Decision<Response>
     ) throws(MetadataLogError) -> (Decision<Response>, [MetadataLogCodec.Batch])? {
-        guard let machine else { return nil }
-        let (sessions, heard, now) = (sessions, heard, loop.now)
+        guard let machine = state.machine else { return nil }
+        let (sessions, heard, now) = (state.sessions, state.heard, loop.now)
         let (voters, own) = (quorum.machine.voters, quorum.machine.settings.replica.id)
         let decision = decide(
             machine,
@@ -267,8 +291,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     /// Answers what is committed. Where there is a broker, too, it is published first: a client that asks
     /// this node next sees it.
     private func release(upTo committed: Offset) {
-        while let first = undecided.first, first.end <= committed {
-            undecided.popFirst()
+        while let first = state.uncommitted.popFirst(upTo: committed) {
             if ownBroker == nil {
                 first.answer()
             } else {
@@ -285,30 +308,31 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     }
 
     package func leadershipBegan(_ epoch: LeaderEpoch, committed: Offset) {
-        if case .stopped = phase { return }
-        phase = .waking(epoch)
-        feed.whenApplied(committed) { [self] replay in
-            loop.execute { [self] in activate(epoch, replay) }
-        }
+        if case .stopped = state.phase { return }
+        let leadership = Scope(on: loop)
+        exchange(&state.leadership, with: leadership)?.end()
+        state.phase = .waking(epoch)
+        feed.whenApplied(
+            committed, leadership.callback { [self] in activate(epoch, $0, in: leadership) })
     }
 
-    private func activate(_ epoch: LeaderEpoch, _ replay: MetadataReplay) {
-        guard phase == .waking(epoch) else { return }
+    private func activate(_ epoch: LeaderEpoch, _ replay: MetadataReplay, in leadership: Scope) {
         let machine = ControllerMachine(from: replay, settings: settings, schema: schema)
         do throws(ActivationError) {
             let activation = try machine.activate()
-            self.machine = machine
-            phase = .active(epoch)
+            state.machine = machine
+            state.phase = .active(epoch)
+            state.sessionTimer = Alarm(in: leadership)
+            state.upkeep = ClusterUpkeep(
+                for: self, in: leadership, elections: elections, log: world.log, intervals)
             decides.store(true, ordering: .relaxed)
             let others = machine.image.brokers.values.filter { $0.id != ownBroker && !$0.isFenced }
-            sessions.begin(others.map(\.id), heard: quorum.machine.lastHeard, at: loop.now)
+            state.sessions.begin(others.map(\.id), heard: quorum.machine.lastHeard, at: loop.now)
             watchSessions()
             submitFirst(activation)
-            for (id, epoch) in watch?.allGone ?? [] { fenceGone(id, epoch) }
-            let waiting = early
-            early = []
-            for job in waiting { run(job) }
-            if phase == .active(epoch) { upkeep.start() }
+            for (id, epoch) in state.watch?.allGone ?? [] { fenceGone(id, epoch) }
+            for job in exchange(&state.early, with: []) { run(job) }
+            state.upkeep?.start()
         } catch {
             stop("\(error)")
             failed("\(error)")
@@ -326,7 +350,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     }
 
     package func leadershipEnded(_ epoch: LeaderEpoch) {
-        guard phase == .waking(epoch) || phase == .active(epoch) else { return }
+        guard state.phase == .waking(epoch) || state.phase == .active(epoch) else { return }
         deactivate(.inactive, Self.notController)
     }
 
@@ -335,16 +359,12 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     package func logLost(_ reason: String) { stop(reason) }
 
     private func deactivate(_ next: Phase, _ refusal: Refusal) {
-        phase = next
-        machine = nil
-        heard = []
+        state.phase = next
+        state.leadership.take()?.end()
+        (state.machine, state.upkeep, state.sessionTimer, state.heard) = (nil, nil, nil, [])
         decides.store(false, ordering: .relaxed)
-        if let sessionTimer { loop.cancel(sessionTimer.token) }
-        sessionTimer = nil
-        upkeep.stop()
-        let waiting = early
-        early = []
-        while let decision = undecided.popFirst() { decision.refuse(refusal) }
+        let waiting = exchange(&state.early, with: [])
+        for decision in state.uncommitted.popAll() { decision.refuse(refusal) }
         for job in waiting { job.refuse(refusal) }
     }
 
@@ -354,27 +374,20 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
 
     // MARK: Brokers
 
-    private func noteLife(of broker: BrokerID) {
-        guard case .active = phase, broker != ownBroker else { return }
-        sessions.renew(broker, at: loop.now)
+    private func renewSession(of broker: BrokerID) {
+        guard case .active = state.phase, broker != ownBroker else { return }
+        state.sessions.renew(broker, at: loop.now)
         watchSessions()
     }
 
     private func watchSessions() {
-        guard let deadline = sessions.deadline else { return }
-        if let sessionTimer {
-            // It looks again when it runs.
-            if sessionTimer.deadline <= deadline { return }
-            loop.cancel(sessionTimer.token)
-        }
-        let token = loop.schedule(at: deadline) { [weak self] in self?.fenceSilentBrokers() }
-        sessionTimer = (deadline, token)
+        guard let deadline = state.sessions.deadline else { return }
+        state.sessionTimer?.set(noLaterThan: deadline) { [self] in fenceSilentBrokers() }
     }
 
     private func fenceSilentBrokers() {
-        sessionTimer = nil
-        guard let image = machine?.image else { return }
-        for id in sessions.takeExpired(at: loop.now) {
+        guard let image = state.machine?.image else { return }
+        for id in state.sessions.takeExpired(at: loop.now) {
             guard let broker = image.broker(id), !broker.isFenced else { continue }
             fence(id, broker.epoch, "is silent")
         }
@@ -382,7 +395,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
     }
 
     private func fenceGone(_ id: BrokerID, _ epoch: BrokerEpoch) {
-        guard let broker = machine?.image.broker(id), broker.epoch == epoch, !broker.isFenced else {
+        guard let broker = state.machine?.image.broker(id), broker.epoch == epoch, !broker.isFenced
+        else {
             return
         }
         fence(id, epoch, "has ended")
@@ -397,7 +411,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, @uncheck
             },
             answer: { [self] result in
                 // Refused, as on a full disk: it is fenced when this session has ended, too.
-                if case .failure = result { loop.execute { [self] in noteLife(of: id) } }
+                if case .failure = result { loop.execute { [self] in renewSession(of: id) } }
             })
     }
 }

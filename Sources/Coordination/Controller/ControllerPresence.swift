@@ -12,13 +12,10 @@ internal import Synchronization
 /// cluster is at a `metadata.version` that has such records, and tries again until it is told that it is
 /// done.
 package final class ControllerPresence: Sendable {
-    /// Between two attempts, in milliseconds.
-    private static let pauses: ClosedRange<Int64> = 100...120_000
-
     private let request: ControllerRegistrationRequest
     private let feed: MetadataFeed
     private let channel: ControllerChannel
-    private let loop: any EventLoop
+    private let scope: Scope
     private let hasBegun = Atomic<Bool>(false)
 
     /// - Parameter endpoints: where other nodes reach this controller.
@@ -47,7 +44,7 @@ package final class ControllerPresence: Sendable {
         self.request = request
         self.feed = feed
         self.channel = channel
-        self.loop = loop
+        scope = Scope(on: loop)
     }
 
     /// Whether the image has this registration, and so everything that was committed before the process began.
@@ -61,21 +58,17 @@ package final class ControllerPresence: Sendable {
             guard let self, image.metadataVersion.hasControllers,
                 !self.hasBegun.exchange(true, ordering: .relaxed)
             else { return }
-            register(pause: Self.pauses.lowerBound)
+            scope.execute { self.register(Backoff(100...120_000)) }
         }
     }
 
-    private func register(pause: Int64) {
-        channel.ask(request) { [weak self] result in
-            if case .success(let response) = result, response.errorCode == 0 { return }
-            guard let self else { return }
-            loop.execute { self.registerLater(pause) }
-        }
-    }
-
-    private func registerLater(_ pause: Int64) {
-        _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [weak self] in
-            self?.register(pause: min(2 * pause, Self.pauses.upperBound))
-        }
+    private func register(_ backoff: Backoff) {
+        channel.ask(
+            request,
+            scope.callback { [self] result in
+                if case .success(let response) = result, response.errorCode == 0 { return }
+                var backoff = backoff
+                scope.schedule(after: backoff.next()) { [self] in register(backoff) }
+            })
     }
 }

@@ -58,7 +58,7 @@ struct LogEndSurvey: Sendable {
             to: route.endpoint, network: route.network,
             clientID: "apus-controller")
         ask(query, link) { ends in
-            network.loops[0].execute { link.close() }
+            link.close()
             if ends.isEmpty { ask(query, over: routes.dropFirst(), done) } else { done(ends) }
         }
     }

@@ -6,22 +6,31 @@ internal import ApusWireProtocol
 internal import Synchronization
 
 /// Carries out what a `FoundingMachine` asks for, until it has decided.
-///
-/// `@unchecked Sendable`: what changes is touched on the network's one loop only, but for the decision.
-package final class ClusterFounder: @unchecked Sendable {
+package final class ClusterFounder: Sendable {
     /// How long another controller may take for an answer, in milliseconds.
     private static let patience: Int64 = 2000
+
+    private final class State {
+        var machine: FoundingMachine
+        var replies: [QuorumTicket: @Sendable (FoundingAnswer) -> Void] = [:]
+        var lastTicket: UInt64 = 0
+        var done: (@Sendable () -> Void)?
+        let timer: Alarm
+
+        init(_ machine: FoundingMachine, on loop: any EventLoop) {
+            self.machine = machine
+            timer = Alarm(in: Scope(on: loop))
+        }
+    }
 
     private let world: World
     private let loop: any EventLoop
     private let links: [PeerLink]
     private let peerLog: RateLimitedLog
-    private var machine: FoundingMachine
-    private var replies: [QuorumTicket: @Sendable (FoundingAnswer) -> Void] = [:]
-    private var lastTicket: UInt64 = 0
-    private var timer: TimerToken?
-    private var done: (@Sendable () -> Void)?
+    private let bound: LoopBound<State>
     private let decided = Mutex<FoundingMachine.Decision?>(nil)
+
+    private var state: State { bound.value }
 
     package init(
         _ own: FoundingCandidate, among others: [(controller: NamedController, endpoint: Endpoint)],
@@ -34,9 +43,10 @@ package final class ClusterFounder: @unchecked Sendable {
         links = others.map {
             PeerLink(to: $0.endpoint, network: network, clientID: "apus-quorum")
         }
-        machine = FoundingMachine(
+        let machine = FoundingMachine(
             own, among: others.map(\.controller), isNamed: isNamed, clusterID: clusterID,
             random: world.random, at: loop.now)
+        bound = LoopBound(State(machine, on: loop), on: loop)
     }
 
     /// From any thread, once `start` has called back.
@@ -45,7 +55,7 @@ package final class ClusterFounder: @unchecked Sendable {
     /// Calls `done` when it is decided. From any thread.
     package func start(_ done: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
-            self.done = done
+            state.done = done
             step(.timePassed)
         }
     }
@@ -53,40 +63,37 @@ package final class ClusterFounder: @unchecked Sendable {
     /// Tells another controller what this one is, unless it is decided meanwhile. From any thread.
     package func answer(_ asker: BrokerID, _ reply: @escaping @Sendable (FoundingAnswer) -> Void) {
         loop.execute { [self] in
-            lastTicket += 1
-            let ticket = QuorumTicket(lastTicket)
-            replies[ticket] = reply
+            state.lastTicket += 1
+            let ticket = QuorumTicket(state.lastTicket)
+            state.replies[ticket] = reply
             step(.asked(ticket, by: asker))
-            replies[ticket] = nil
+            state.replies[ticket] = nil
         }
     }
 
     private func step(_ event: FoundingMachine.Event) {
         var effects: [FoundingMachine.Effect] = []
-        machine.step(event, at: loop.now, into: &effects)
+        state.machine.step(event, at: loop.now, into: &effects)
         for effect in effects { carryOut(effect) }
-        if let timer { loop.cancel(timer) }
-        timer = machine.deadline.map { deadline in
-            loop.schedule(at: deadline) { [weak self] in self?.step(.timePassed) }
-        }
+        guard let deadline = state.machine.deadline else { return state.timer.cancel() }
+        state.timer.set(at: deadline) { [self] in step(.timePassed) }
     }
 
     private func carryOut(_ effect: FoundingMachine.Effect) {
         switch effect {
         case .ask(let question): ask(question)
-        case .answer(let ticket, let candidate): replies[ticket]?(.empty(candidate))
+        case .answer(let ticket, let candidate): state.replies[ticket]?(.empty(candidate))
         case .waiting(let reason): world.log(.warn, "there is no cluster yet: \(reason)")
         case .decided(let decision):
             decided.withLock { $0 = decision }
-            done?()
-            done = nil
+            state.done.take()?()
         }
     }
 
     private func ask(_ question: FoundingMachine.Question) {
         let link = links[question.controller]
         var request = FindClusterRequest()
-        request.nodeId = machine.id.rawValue
+        request.nodeId = state.machine.id.rawValue
         link.call(request, within: Self.patience) { [self] result in
             switch result {
             case .success(let response):

@@ -25,11 +25,7 @@ package struct ReplayedMetadata: Sendable {
 package final class MetadataFeed: Sendable {
     package typealias Publish = @Sendable (MetadataImage, MetadataChanges) -> Void
     package typealias Follow = @Sendable (_ before: MetadataImage, _ now: MetadataImage) -> Void
-
-    private struct Waiter: Sendable {
-        let offset: Offset
-        let body: @Sendable (MetadataReplay) -> Void
-    }
+    private typealias Waiter = @Sendable (MetadataReplay) -> Void
 
     private struct Work {
         var replay: MetadataReplay
@@ -63,7 +59,7 @@ package final class MetadataFeed: Sendable {
         var published: MetadataImage
         var hasPublished = false
         var isRunning = false
-        var waiters: [Waiter] = []
+        var waiters = OffsetWaits<Waiter>()
         /// Set when the process stops.
         var ended: Once?
 
@@ -96,9 +92,7 @@ package final class MetadataFeed: Sendable {
                 hasPublished = true
                 published = work.replay.published
             }
-            let due = waiters.filter { $0.offset <= applied }
-            if !due.isEmpty { waiters.removeAll { $0.offset <= applied } }
-            return due
+            return waiters.popAll(upTo: applied)
         }
 
         /// Takes back work that failed. Returns whether that was to be expected, as the log begins
@@ -188,7 +182,7 @@ package final class MetadataFeed: Sendable {
             {
                 return replay
             }
-            state.waiters.append(Waiter(offset: offset, body: body))
+            state.waiters.insert(body, until: offset)
             return nil
         }
         if let known { body(known) }
@@ -245,7 +239,7 @@ package final class MetadataFeed: Sendable {
                 return latest
             }
             for follower in followers.withLock({ $0 }) { follower(before, replay.published) }
-            for waiter in state.withLock({ $0.finish(work) }) { waiter.body(replay) }
+            for waiter in state.withLock({ $0.finish(work) }) { waiter(replay) }
             if let replayed = work.replayed { self.replayed(replayed) }
         }
         state.withLock { $0.ended }?.run()

@@ -75,16 +75,19 @@ extension QuorumDriver {
         // When this one's turn comes, all pieces are written.
         inBackground {
         } then: { [self] in
-            let isTaken = log.world.background.submit(to: .loading) { [self] in
+            let isTaken = scope.submit(to: .loading, of: log.world.background) {
+                [log] () -> (MetadataSnapshot, StoredSnapshot)? in
                 do {
                     let snapshot = try log.snapshots.loadFetched(id, clusterID: log.clusterID)
-                    let stored = try log.snapshots.finishFetched(id)
-                    loop.execute { self.replaceLog(with: snapshot, stored) }
+                    return (snapshot, try log.snapshots.finishFetched(id))
                 } catch {
                     log.world.log(.warn, "the leader's snapshot of the metadata: \(error)")
                     log.snapshots.discardFetched(id)
-                    loop.execute { self.step(.snapshotRefused) }
+                    return nil
                 }
+            } then: { [self] fetched in
+                guard let (snapshot, stored) = fetched else { return step(.snapshotRefused) }
+                replaceLog(with: snapshot, stored)
             }
             if !isTaken { step(.snapshotRefused) }
         }

@@ -33,18 +33,46 @@ package struct QuorumReply: Sendable {
 ///
 /// Inputs: requests of other nodes, records of the controller, and what comes back from effects. One
 /// event is handled after another, each with all its effects. What blocks runs in the background and
-/// comes back as an event. While the log is being cut, or waits for room on a full disk, events wait.
+/// comes back as an event. While the log is being truncated, or waits for room on a full disk, events wait.
 ///
-/// `@unchecked Sendable`: all of it is used on `loop` only, but for the constants and the atomic
-/// `committedVersion`.
-package final class QuorumDriver: @unchecked Sendable {
+/// Members are for `loop` only, unless they are constants or their comment says otherwise.
+package final class QuorumDriver: Sendable {
     private enum Notice {
         case committed(Offset)
         case began(LeaderEpoch, committed: Offset)
         case ended(LeaderEpoch)
     }
 
-    /// Pause before a sync is tried again that a full disk did not take.
+    private final class State {
+        var machine: QuorumMachine
+        var meter = QuorumMeter()
+        /// The newest epoch whose leader has been logged.
+        var loggedEpoch: LeaderEpoch?
+        weak var observer: (any QuorumObserver)?
+        var events = Queue<QuorumEvent>()
+        var effects = Queue<QuorumEffect>()
+        var notices = Queue<Notice>()
+        var isRunning = false
+        /// Events wait, because the log is being truncated, waits for room, or is lost.
+        var isPaused = false
+        /// Writes that have failed on a full disk and are being retried.
+        var stalledWrites = 0
+        var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void] = [:]
+        var lastTicket: UInt64 = 0
+        var stopped: (@Sendable () -> Void)?
+        /// For the machine's deadline.
+        let timer: Alarm
+        /// Logs that the quorum has no leader, once for each time that it has none.
+        let leaderWarning: Alarm
+        var hadLeader = true
+
+        init(_ machine: QuorumMachine, in scope: Scope) {
+            self.machine = machine
+            (timer, leaderWarning) = (Alarm(in: scope), Alarm(in: scope))
+        }
+    }
+
+    /// Delay before syncing again after the disk was full.
     private static let fullDiskPause: Int64 = 100
     /// Milliseconds from the start to the first refill of the reserve, and between later ones.
     private static let refillPauses: (first: Int64, later: Int64) = (1000, 10_000)
@@ -55,28 +83,15 @@ package final class QuorumDriver: @unchecked Sendable {
     package let log: MetadataLog
     package let peers: QuorumPeers
     private let reportFailure: @Sendable (String) -> Void
-    package private(set) var machine: QuorumMachine
-    private var meter = QuorumMeter()
-    /// The newest epoch whose leader is in this node's log.
-    private var loggedEpoch: LeaderEpoch?
-    /// Set before the first event.
-    package weak var observer: (any QuorumObserver)?
-
-    private var events = Queue<QuorumEvent>()
-    private var effects = Queue<QuorumEffect>()
-    private var notices = Queue<Notice>()
-    private var isRunning = false
-    /// The log is being cut, waits for room, or is lost for good: events wait.
-    private var isCutting = false
-    package private(set) var isLost = false
-    /// Writes that have failed on a full disk and are being retried.
-    private var stalledWrites = 0
-    private var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void] = [:]
-    private var lastTicket: UInt64 = 0
-    private var timer: (deadline: MonotonicTime, token: TimerToken)?
-    private var stopped: (@Sendable () -> Void)?
-    private var search = LeaderSearch.none
+    /// Ends when the metadata log is lost.
+    let scope: Scope
+    private let bound: LoopBound<State>
     private let committedVersion = Atomic<Int16>(0)
+
+    private var state: State { bound.value }
+    package var machine: QuorumMachine { _read { yield state.machine } }
+    var observer: (any QuorumObserver)? { state.observer }
+    package var isLost: Bool { !scope.isOpen }
 
     /// - Parameters:
     ///   - found: the log as `MetadataLog.survey` has it.
@@ -89,15 +104,22 @@ package final class QuorumDriver: @unchecked Sendable {
         self.peers = peers
         self.loop = loop
         reportFailure = failed
-        machine = QuorumMachine(
+        scope = Scope(on: loop)
+        let machine = QuorumMachine(
             settings: settings, log: found, election: election, random: log.world.random,
             at: loop.now)
+        bound = LoopBound(State(machine, in: scope), on: loop)
     }
 
     /// The quorum's own version, as far as it is committed. From any thread.
     package var kraftVersion: Int16 { committedVersion.load(ordering: .relaxed) }
 
     // MARK: Inputs
+
+    /// Call this before the first event. From any thread.
+    package func setObserver(_ observer: any QuorumObserver) {
+        bound.execute { $0.observer = observer }
+    }
 
     /// Begins to take part. Once, from any thread.
     package func start() {
@@ -108,12 +130,12 @@ package final class QuorumDriver: @unchecked Sendable {
     }
 
     /// Whether the disk is full and the reserve is used up, so that this node's metadata stands still.
-    package var isWaitingForRoom: Bool { stalledWrites > 0 }
+    package var isWaitingForRoom: Bool { state.stalledWrites > 0 }
 
     /// Lets another voter lead, if this node leads and there is one. Returns whether it resigned.
     @discardableResult
     package func resign(because reason: String) -> Bool {
-        guard case .leader = machine.role, !machine.otherVoters.isEmpty, !isCutting else {
+        guard case .leader = machine.role, !machine.otherVoters.isEmpty, !state.isPaused else {
             return false
         }
         log.world.log(.warn, "this node resigns as the active controller: \(reason)")
@@ -130,9 +152,9 @@ package final class QuorumDriver: @unchecked Sendable {
                 let answer = QuorumAnswer(error: .unknownLeaderEpoch, epoch: .zero, leader: nil)
                 return reply(complete(answer))
             }
-            lastTicket += 1
-            let ticket = QuorumTicket(lastTicket)
-            replies[ticket] = reply
+            state.lastTicket += 1
+            let ticket = QuorumTicket(state.lastTicket)
+            state.replies[ticket] = reply
             step(.request(ticket, request))
         }
     }
@@ -148,9 +170,12 @@ package final class QuorumDriver: @unchecked Sendable {
     package func append(
         _ batch: MetadataLogCodec.Batch, epoch: LeaderEpoch
     ) throws(MetadataLogError) -> Bool {
-        guard case .leader = machine.role, machine.epoch == epoch, !isCutting else { return false }
+        guard case .leader = machine.role, machine.epoch == epoch, !state.isPaused else {
+            return false
+        }
         precondition(
-            !isRunning && effects.isEmpty && events.isEmpty, "records in the middle of an event")
+            !state.isRunning && state.effects.isEmpty && state.events.isEmpty,
+            "records in the middle of an event")
         // Before the machine knows of them: a disk without room refuses these records alone.
         try log.append(batch, epoch: epoch)
         let count = Int32(batch.records.count)
@@ -163,25 +188,23 @@ package final class QuorumDriver: @unchecked Sendable {
     package func stop(_ done: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
             if isLost { return done() }
-            stopped = done
+            state.stopped = done
             step(.stopAsked)
             noteVotersGone()
         }
     }
 
-    /// Between two looks at who is left, in milliseconds.
-    private static let lookMilliseconds: Int64 = 50
+    /// Between two checks which voters are left.
+    private static let voterCheckMilliseconds: Int64 = 50
 
     /// A successor may stop before it has been elected: nobody would tell.
     private func noteVotersGone() {
-        if stopped == nil { return }
+        if state.stopped == nil { return }
         for voter in goneVoters { step(.voterGone(voter.id)) }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.lookMilliseconds)) {
-            [weak self] in self?.noteVotersGone()
-        }
+        scope.schedule(after: Self.voterCheckMilliseconds) { [self] in noteVotersGone() }
     }
 
-    /// Voters whose processes have ended. For who asks again and again: it takes a moment to find out.
+    /// Voters whose processes have ended. Ask repeatedly, because it takes a moment to find out.
     private var goneVoters: [QuorumVoter] {
         let others = machine.otherVoters
         peers.probe(others)
@@ -196,50 +219,50 @@ package final class QuorumDriver: @unchecked Sendable {
 
     /// Says who leads, once an epoch. A node that is alone has nothing to say.
     private func logLeader() {
-        guard machine.epoch != loggedEpoch, machine.voters.count > 1 else { return }
+        guard machine.epoch != state.loggedEpoch, machine.voters.count > 1 else { return }
         switch machine.role {
         case .leader, .follower: break
         default: return
         }
         guard let leader = machine.knownLeader else { return }
-        loggedEpoch = machine.epoch
+        state.loggedEpoch = machine.epoch
         log.world.log(
             .info, "node \(leader.id) leads the metadata quorum, in epoch \(machine.epoch)")
     }
 
     /// What metrics show of this node's part in the quorum. From any thread.
     package func survey(_ body: @escaping @Sendable (QuorumSurvey) -> Void) {
-        loop.execute { [self] in body(QuorumSurvey(machine, meter, at: loop.now)) }
+        loop.execute { [self] in body(QuorumSurvey(machine, state.meter, at: loop.now)) }
     }
 
     // MARK: Events
 
     package func step(_ event: QuorumEvent) {
-        events.append(event)
+        state.events.append(event)
         run()
     }
 
     private func run() {
-        if isRunning || isCutting { return }
-        isRunning = true
-        while !isCutting {
-            if let effect = effects.popFirst() {
+        if state.isRunning || state.isPaused { return }
+        state.isRunning = true
+        while !state.isPaused {
+            if let effect = state.effects.popFirst() {
                 carryOut(effect)
-            } else if let event = events.popFirst() {
+            } else if let event = state.events.popFirst() {
                 var new: [QuorumEffect] = []
                 let now = loop.now
-                machine.step(event, at: now, into: &new)
-                meter.note(machine, at: now)
+                state.machine.step(event, at: now, into: &new)
+                state.meter.note(machine, at: now)
                 logLeader()
                 watchLeader()
-                for effect in new { effects.append(effect) }
+                for effect in new { state.effects.append(effect) }
             } else {
                 break
             }
         }
-        isRunning = false
+        state.isRunning = false
         setTimer()
-        while !isCutting, let notice = notices.popFirst() { tell(notice) }
+        while !state.isPaused, let notice = state.notices.popFirst() { tell(notice) }
     }
 
     private func tell(_ notice: Notice) {
@@ -252,15 +275,9 @@ package final class QuorumDriver: @unchecked Sendable {
     }
 
     private func setTimer() {
-        let deadline = isCutting ? nil : machine.deadline
-        if timer?.deadline == deadline { return }
-        if let timer { loop.cancel(timer.token) }
-        timer = deadline.map { deadline in
-            let token = loop.schedule(at: deadline) { [weak self] in
-                self?.timer = nil
-                self?.step(.timePassed)
-            }
-            return (deadline, token)
+        guard !state.isPaused, let deadline = machine.deadline else { return state.timer.cancel() }
+        if state.timer.deadline != deadline {
+            state.timer.set(at: deadline) { [self] in step(.timePassed) }
         }
     }
 
@@ -268,19 +285,19 @@ package final class QuorumDriver: @unchecked Sendable {
 
     private func carryOut(_ effect: QuorumEffect) {
         switch effect {
-        case .persist(let state): persist(state)
+        case .persist(let election): persist(election)
         case .send(let id, let destination, let request):
-            peers.send(
-                request, to: destination, among: machine.otherVoters,
-                within: machine.settings.requestTimeout
-            ) { [self] outcome in
+            let deliver = scope.whileOpen { [self] (outcome: QuorumPeers.Outcome) in
                 switch outcome {
                 case .success(let answer): step(.answered(id, answer))
                 case .failure(let reason): step(.unanswered(id, reason))
                 }
             }
+            peers.send(
+                request, to: destination, among: machine.otherVoters,
+                within: machine.settings.requestTimeout, deliver)
         case .answer(let ticket, let answer):
-            guard let reply = replies.removeValue(forKey: ticket) else { return }
+            guard let reply = state.replies.removeValue(forKey: ticket) else { return }
             if case .snapshot(let piece) = answer.result {
                 complete(answer, with: piece, reply)
             } else {
@@ -294,23 +311,21 @@ package final class QuorumDriver: @unchecked Sendable {
         case .committed(let offset):
             let version = machine.log.voters.state(below: offset).kraftVersion
             committedVersion.store(version, ordering: .relaxed)
-            notices.append(.committed(offset))
+            state.notices.append(.committed(offset))
         case .leadershipBegan(let epoch):
-            notices.append(.began(epoch, committed: machine.highWatermark ?? .zero))
-        case .leadershipEnded(let epoch): notices.append(.ended(epoch))
-        case .stopped:
-            stopped?()
-            stopped = nil
+            state.notices.append(.began(epoch, committed: machine.highWatermark ?? .zero))
+        case .leadershipEnded(let epoch): state.notices.append(.ended(epoch))
+        case .stopped: state.stopped.take()?()
         case .reportViolation(let text): log.world.log(.error, "metadata quorum: \(text)")
         }
     }
 
     /// Writes the election's file, and waits for room where there is none: nothing that comes after it
     /// leaves this node before.
-    private func persist(_ state: ElectionState, isRepeated: Bool = false) {
+    private func persist(_ election: ElectionState, isRepeated: Bool = false) {
         inBackground { [log] () -> Bool in
             do throws(FileError) {
-                try log.persist(state)
+                try log.persist(election)
             } catch {
                 if !error.isNoSpace { throw error }
                 if !isRepeated { log.world.log(.error, "the metadata quorum waits: \(error)") }
@@ -318,28 +333,29 @@ package final class QuorumDriver: @unchecked Sendable {
             }
             return true
         } then: { [self] isDone in
-            if isRepeated { stalledWrites -= 1 }
+            if isRepeated { state.stalledWrites -= 1 }
             if isDone { return step(.electionPersisted) }
-            waitForRoom { [weak self] in self?.persist(state, isRepeated: true) }
+            waitForRoom { [self] in persist(election, isRepeated: true) }
         }
     }
 
     /// Calls `retry` after a pause, which takes the write off `stalledWrites` when it has its result.
     /// A node that is stopping does not wait: it has promised nothing that rests on the write.
-    private func waitForRoom(_ retry: @escaping @Sendable () -> Void) {
-        stalledWrites += 1
-        if let stopped = stopped.take() { return stopped() }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.fullDiskPause), retry)
+    private func waitForRoom(_ retry: @escaping () -> Void) {
+        state.stalledWrites += 1
+        if let stopped = state.stopped.take() { return stopped() }
+        scope.schedule(after: Self.fullDiskPause, retry)
     }
 
     private func refillReserve(after milliseconds: Int64) {
-        _ = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [weak self] in
-            guard let self, !isLost else { return }
-            let isTaken = log.world.background.submit(to: .maintenance) { [self] in
+        scope.schedule(after: milliseconds) { [self] in
+            let again = { [self] in refillReserve(after: Self.refillPauses.later) }
+            let isTaken = scope.submit(to: .maintenance, of: log.world.background) { [log] in
                 log.reserve.refill()
-                loop.execute { self.refillReserve(after: Self.refillPauses.later) }
+            } then: {
+                again()
             }
-            if !isTaken { refillReserve(after: Self.refillPauses.later) }
+            if !isTaken { again() }
         }
     }
 
@@ -353,11 +369,11 @@ package final class QuorumDriver: @unchecked Sendable {
                 try log.append(controls, epoch: batch.epoch)
             case .copy(let batches): try log.copy(batches.bytes)
             case .truncate(let end):
-                isCutting = true
+                state.isPaused = true
                 inBackground { [log] in
                     try log.log.truncate(to: end)
                 } then: { [self] in
-                    isCutting = isLost
+                    state.isPaused = false
                     run()
                 }
             default: preconditionFailure("no change of the log: \(effect)")
@@ -365,11 +381,10 @@ package final class QuorumDriver: @unchecked Sendable {
         } catch {
             guard error.isNoSpace else { return failed("\(error)") }
             if !isRepeated { log.world.log(.error, "the metadata quorum waits: \(error)") }
-            isCutting = true
-            waitForRoom { [weak self] in
-                guard let self, !isLost else { return }
-                stalledWrites -= 1
-                isCutting = false
+            state.isPaused = true
+            waitForRoom { [self] in
+                state.stalledWrites -= 1
+                state.isPaused = false
                 change(effect, isRepeated: true)
                 run()
             }
@@ -377,31 +392,29 @@ package final class QuorumDriver: @unchecked Sendable {
     }
 
     private func flush(_ id: FlushID) {
-        log.log.commit(upTo: machine.log.end) { [self] error in
-            loop.execute { [self] in
-                switch error {
-                case nil: step(.flushed(id))
-                // The log was cut meanwhile. A later sync counts.
-                case .offsetOutOfRange: break
-                case .io(let error)? where error.isNoSpace:
-                    log.reserve.release()
-                    let time = loop.now.adding(milliseconds: Self.fullDiskPause)
-                    _ = loop.schedule(at: time) { [weak self] in self?.flush(id) }
-                case let error?: failed("metadata log: \(error)")
-                }
+        let flushed = scope.callback { [self] (error: LogError?) in
+            switch error {
+            case nil: step(.flushed(id))
+            // The log was truncated meanwhile. A later sync counts.
+            case .offsetOutOfRange: break
+            case .io(let error)? where error.isNoSpace:
+                log.reserve.release()
+                scope.schedule(after: Self.fullDiskPause) { [self] in flush(id) }
+            case let error?: failed("metadata log: \(error)")
             }
         }
+        log.log.commit(upTo: machine.log.end, then: flushed)
     }
 
     /// Takes part in nothing more: nobody knows what is on disk.
     package func failed(_ reason: String) {
         if isLost { return }
-        (isCutting, isLost) = (true, true)
+        scope.end()
+        state.isPaused = true
         announceResignation()
         observer?.logLost(reason)
         reportFailure(reason)
-        stopped?()
-        stopped = nil
+        state.stopped.take()?()
     }
 
     /// Tells the other voters to elect a new leader, so that they need not wait for a timeout. All other
@@ -409,24 +422,20 @@ package final class QuorumDriver: @unchecked Sendable {
     private func announceResignation() {
         guard case .leader = machine.role else { return }
         var last: [QuorumEffect] = []
-        machine.step(.resignationAsked, at: loop.now, into: &last)
+        state.machine.step(.resignationAsked, at: loop.now, into: &last)
         for effect in last {
             if case .send(_, _, .endEpoch) = effect { carryOut(effect) }
         }
     }
 
     /// Runs what blocks, one after another, and `next` on the loop when it is done.
-    func inBackground<Result: Sendable>(
-        _ body: @escaping @Sendable () throws -> Result,
-        then next: @escaping @Sendable (Result) -> Void
+    func inBackground<Value: Sendable>(
+        _ body: @escaping @Sendable () throws -> Value, then next: @escaping (Value) -> Void
     ) {
-        let isTaken = log.world.background.submit(to: .quorum) { [self] in
-            do {
-                let result = try body()
-                loop.execute { next(result) }
-            } catch {
-                loop.execute { self.failed("metadata log: \(error)") }
-            }
+        let isTaken = scope.submit(to: .quorum, of: log.world.background) {
+            Result(catching: body)
+        } then: { [self] result in
+            do { next(try result.get()) } catch { failed("metadata log: \(error)") }
         }
         if !isTaken { failed("the background queue is too full to write the metadata log") }
     }
@@ -451,35 +460,19 @@ package final class QuorumDriver: @unchecked Sendable {
 
 // MARK: Who is missing
 
-/// Whether this node looks for a leader of the quorum.
-private enum LeaderSearch {
-    case none
-    case begun(TimerToken)
-    /// The operator knows.
-    case logged
-}
-
 extension QuorumDriver {
     /// How long a node is without a leader before it says so, in milliseconds.
     private static let patience: Int64 = 5000
 
-    /// Has it said once when nobody leads for long: at the start, and each time that a majority is lost.
+    /// Warns if there is no leader for long: at the start, and each time that a majority is lost.
     private func watchLeader() {
-        let hasLeader = stopped != nil || machine.hasLeader(at: loop.now)
-        switch search {
-        case .none where !hasLeader:
-            let time = loop.now.adding(milliseconds: Self.patience)
-            search = .begun(loop.schedule(at: time) { [weak self] in self?.logMissingVoters() })
-        case .begun(let timer) where hasLeader:
-            loop.cancel(timer)
-            search = .none
-        case .logged where hasLeader: search = .none
-        default: break
-        }
+        let hasLeader = state.stopped != nil || machine.hasLeader(at: loop.now)
+        if exchange(&state.hadLeader, with: hasLeader) == hasLeader { return }
+        if hasLeader { return state.leaderWarning.cancel() }
+        state.leaderWarning.set(after: Self.patience) { [self] in logMissingVoters() }
     }
 
     private func logMissingVoters() {
-        search = .logged
         let voters = machine.voters
         if voters.count == 0 {
             return log.world.log(

@@ -5,10 +5,8 @@ package import ApusPrimitives
 package import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// Carries the quorum's requests to other controllers, as Kafka's messages.
-///
-/// `@unchecked Sendable`: what changes is touched on the network's one loop only.
-package final class QuorumPeers: @unchecked Sendable {
+/// Carries the quorum's requests to other controllers, as Kafka's messages. Used on the network's one loop.
+package final class QuorumPeers: Sendable {
     package typealias Outcome = Result<QuorumAnswer, QuorumEvent.NoAnswer>
 
     /// Nodes that are connected to at once. Only who is asked again and again stays.
@@ -20,12 +18,22 @@ package final class QuorumPeers: @unchecked Sendable {
     private let listener: String
     /// Other controllers, for who does not know the leader.
     private let bootstrap: [Endpoint]
-    private var addresses: VoterAddresses
     private let world: World
     private let peerLog: RateLimitedLog
-    private var links: [Place: PeerLink] = [:]
-    /// Which of the controllers is asked next for the leader. Each node begins with another one.
-    private var turn: Int
+    private let bound: LoopBound<State>
+
+    private var state: State { bound.value }
+
+    private final class State {
+        var addresses: VoterAddresses
+        var links: [Place: PeerLink] = [:]
+        /// Which of the controllers is asked next for the leader. Each node begins with another one.
+        var turn: Int
+
+        init(_ addresses: VoterAddresses, turn: Int) {
+            (self.addresses, self.turn) = (addresses, turn)
+        }
+    }
 
     /// A controller may have two connections, since answers come in the order of the requests. The active
     /// controller answers a broker when records are committed. That takes a follower's next Fetch, whose
@@ -41,14 +49,14 @@ package final class QuorumPeers: @unchecked Sendable {
         network: PeerNetwork, clusterID: String, listener: String, bootstrap: [Endpoint],
         addresses: VoterAddresses, world: World
     ) {
-        self.addresses = addresses
         self.network = network
         self.clusterID = clusterID
         self.listener = listener
         self.bootstrap = bootstrap
         self.world = world
         peerLog = RateLimitedLog(world.log)
-        turn = Int(world.random.next() % 1000)
+        let turn = Int(world.random.next() % 1000)
+        bound = LoopBound(State(addresses, turn: turn), on: network.loops[0])
     }
 
     /// The connection to a controller for requests that are not the quorum's.
@@ -56,7 +64,7 @@ package final class QuorumPeers: @unchecked Sendable {
 
     private func link(to peer: QuorumPeer, for use: Place.Use) -> PeerLink? {
         recordedAddress(of: peer).map {
-            link(to: Place(endpoint: addresses.address(of: peer.id, recorded: $0), use: use))
+            link(to: Place(endpoint: state.addresses.address(of: peer.id, recorded: $0), use: use))
         }
     }
 
@@ -67,14 +75,14 @@ package final class QuorumPeers: @unchecked Sendable {
 
     private func endpoints(of voter: QuorumVoter) -> [Endpoint] {
         voter.endpoints.map {
-            addresses.address(of: voter.id, recorded: Endpoint(host: $0.host, port: $0.port))
+            state.addresses.address(of: voter.id, recorded: Endpoint(host: $0.host, port: $0.port))
         }
     }
 
     /// Nobody listened at the controller's address when it was last tried.
     func isGone(_ peer: QuorumVoter) -> Bool {
         endpoints(of: peer).contains { endpoint in
-            links[Place(endpoint: endpoint, use: .quorum)]?.isRefused ?? false
+            state.links[Place(endpoint: endpoint, use: .quorum)]?.isRefused ?? false
         }
     }
 
@@ -93,16 +101,16 @@ package final class QuorumPeers: @unchecked Sendable {
     }
 
     private func link(to place: Place) -> PeerLink {
-        if let link = links[place] { return link }
-        if links.count >= Self.linkLimit {
-            for (place, link) in links where link.isIdle {
+        if let link = state.links[place] { return link }
+        if state.links.count >= Self.linkLimit {
+            for (place, link) in state.links where link.isIdle {
                 link.close()
-                links[place] = nil
+                state.links[place] = nil
             }
         }
         let client = place.use == .quorum ? "apus-quorum" : "apus-broker"
         let link = PeerLink(to: place.endpoint, network: network, clientID: client)
-        links[place] = link
+        state.links[place] = link
         return link
     }
 
@@ -114,28 +122,31 @@ package final class QuorumPeers: @unchecked Sendable {
         }
         if known.isEmpty { return nil }
         // In turn: by chance a dead one could be asked again and again.
-        turn = (turn + 1) % known.count
-        return link(to: Place(endpoint: known[turn], use: .quorum))
+        state.turn = (state.turn + 1) % known.count
+        return link(to: Place(endpoint: known[state.turn], use: .quorum))
     }
 
     /// - Parameters:
     ///   - voters: the others that this node knows.
-    ///   - answer: called once, on the loop, maybe before this returns.
+    ///   - answer: called once, on the loop, after this has returned.
     package func send(
         _ request: QuorumRequest, to destination: QuorumEffect.Destination,
         among voters: [QuorumVoter], within milliseconds: Int64,
         _ answer: @escaping (Outcome) -> Void
     ) {
+        func failWithoutAddress() {
+            LoopBound(answer, alreadyOn: bound.loop).execute { $0(.failure(.disconnected)) }
+        }
         guard case .peer(let peer) = destination else {
-            guard let link = anyController(voters) else { return answer(.failure(.disconnected)) }
+            guard let link = anyController(voters) else { return failWithoutAddress() }
             return send(request, over: link, within: milliseconds, answer)
         }
         guard let recorded = recordedAddress(of: peer), let link = link(to: peer, for: .quorum)
-        else { return answer(.failure(.disconnected)) }
+        else { return failWithoutAddress() }
         send(request, over: link, isGuess: link.endpoint != recorded, within: milliseconds) {
             [self] outcome in
             if outcome.missedVoter {
-                addresses.noteFailure(of: peer.id, at: link.endpoint)
+                state.addresses.noteFailure(of: peer.id, at: link.endpoint)
                 if request.namesVoter {
                     search(
                         for: peer.id, recorded: recorded, notAt: link.endpoint, with: request,
@@ -152,16 +163,17 @@ package final class QuorumPeers: @unchecked Sendable {
         for voter: BrokerID, recorded: Endpoint, notAt failed: Endpoint,
         with request: QuorumRequest, within milliseconds: Int64
     ) {
-        for endpoint in addresses.beginSearch(for: voter, notAt: failed) {
+        for endpoint in state.addresses.beginSearch(for: voter, notAt: failed) {
             let link = link(to: Place(endpoint: endpoint, use: .quorum))
             send(request, over: link, isGuess: true, within: milliseconds) { [self] outcome in
                 let isFound = (try? outcome.get())?.error == .noError
-                if isFound, addresses.address(of: voter, recorded: recorded) != endpoint {
+                if isFound, state.addresses.address(of: voter, recorded: recorded) != endpoint {
                     world.log(
                         .info,
                         "controller \(voter) is at \(endpoint); the metadata log has \(recorded)")
                 }
-                addresses.endSearch(for: voter, recorded: recorded, at: endpoint, isFound: isFound)
+                state.addresses.endSearch(
+                    for: voter, recorded: recorded, at: endpoint, isFound: isFound)
             }
         }
     }

@@ -101,7 +101,7 @@ final class MetadataMember: Sendable {
             ownBroker: configuration.roles.contains(.broker) ? configuration.nodeID : nil,
             failed: failed)
         channel = ControllerChannel(local: controller, quorum: quorum, peers: peers, feed: feed)
-        quorum.observer = controller
+        quorum.setObserver(controller)
         if configuration.roles.contains(.controller) { controller.watchBrokers(over: companion) }
         presence =
             listeners.isEmpty

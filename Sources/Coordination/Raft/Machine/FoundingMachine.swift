@@ -55,8 +55,6 @@ package struct FoundingMachine: Sendable {
         let round: UInt64
     }
 
-    /// Milliseconds between two rounds.
-    private static let pauses: ClosedRange<Int64> = 20...1000
     /// How long a controller waits for others without a word, in milliseconds.
     private static let patience: Int64 = 1000
 
@@ -81,7 +79,8 @@ package struct FoundingMachine: Sendable {
     private var wasComplete = false
     /// Nil while a round is under way.
     private var nextRound: MonotonicTime?
-    private var pause = Self.pauses.lowerBound
+    /// Between two rounds.
+    private var backoff = Backoff(20...1000)
     /// Counts events, to tell which came first.
     private var now: UInt64 = 0
     private var roundStart: UInt64 = 0
@@ -125,8 +124,10 @@ package struct FoundingMachine: Sendable {
             effects.append(.answer(ticket, own))
             // It was not there, and is now.
             if !answers.values.contains(where: { $0.voter.id == asker }) {
-                pause = Self.pauses.lowerBound
-                if let next = nextRound { nextRound = min(next, time.adding(milliseconds: pause)) }
+                backoff.reset()
+                if let next = nextRound {
+                    nextRound = min(next, time.adding(milliseconds: backoff.delay))
+                }
             }
         case .answered(let question, let answer):
             guard question.round == round, open.remove(question.controller) != nil else { return }
@@ -181,11 +182,11 @@ extension FoundingMachine {
         }
         completeAnswers = nil
         // Whoever has the lowest id founds the cluster in a moment.
-        if isComplete, !wasComplete { pause = Self.pauses.lowerBound }
+        if isComplete, !wasComplete { backoff.reset() }
         wasComplete = isComplete
+        let pause = backoff.next()
         let jitter = Int64(random.next() % UInt64(max(1, pause / 2)))
         nextRound = time.adding(milliseconds: pause + jitter)
-        pause = min(2 * pause, Self.pauses.upperBound)
         if time >= start.adding(milliseconds: Self.patience) { tell(into: &effects) }
     }
 
