@@ -109,14 +109,40 @@ final class StepQueueTests: Sendable {
         try withExtendedLifetime(client) { try expect(["read 1", "ran 1", "read 2", "ran 2"]) }
     }
 
-    @Test("an alarm that is cancelled while it waits for the queue does not run")
+    @Test("only a job of the queue is on it, and `execute` never runs one inside the call")
+    func current() throws {
+        other.execute { [self] in
+            queue.run { [self] in note("in a job: \(queue.isCurrent)") }
+            note("after it: \(queue.isCurrent)")
+            queue.execute { [self] in note("at home: \(queue.isCurrent && home.isCurrent)") }
+        }
+        try expect(["in a job: true", "after it: false", "at home: true"])
+    }
+
+    @Test("timers run in the order of their deadlines, also one that is set after a later one")
+    func timers() throws {
+        queue.run { [self] in
+            _ = queue.schedule(at: queue.now.adding(milliseconds: 1 << 40)) { self.note("never") }
+            let now = queue.now
+            _ = queue.schedule(at: now.adding(milliseconds: 8)) { self.note("second") }
+            _ = queue.schedule(at: now.adding(milliseconds: 2)) { [self] in
+                note("first")
+                _ = queue.schedule(at: now.adding(milliseconds: 9)) { self.note("third") }
+            }
+        }
+        try expect(["first", "second", "third"])
+    }
+
+    @Test("a timer that is cancelled while it waits for the queue does not run")
     func cancelled() throws {
         other.execute { [self] in
             queue.run { [self] in
                 let alarm = queue.schedule(at: queue.now) { [self] in note("cancelled") }
                 let (time, wake) = (queue.now, WakeUp())
-                queue.schedule(at: time) { [self] in note("kept") }
-                home.execute { [self] in _ = home.schedule(at: time) { wake.wake() } }
+                _ = queue.schedule(at: time) { [self] in note("kept") }
+                home.execute { [self] in
+                    _ = home.schedule(at: time.adding(milliseconds: 5)) { wake.wake() }
+                }
                 wake.sleep()
                 queue.cancel(alarm)
             }

@@ -23,19 +23,15 @@ package typealias TransactionCoordinator = ShardSet<TransactionShard>
 /// has taken over. Inputs: orders of shards, answers, time. Effect: the shard hears of partitions that are done.
 ///
 /// Invariant: markers wait for a leader only while a request to it is under way.
-///
-/// `@unchecked Sendable`: what changes is touched on the loop of `peers` only.
-package final class MarkerDelivery: @unchecked Sendable {
+package final class MarkerDelivery: Sendable {
     /// Markers of one transaction, for some of its partitions.
     fileprivate struct Parcel: Sendable {
         let order: MarkerOrder
-        let sender: TransactionCoordinator.Driver
-        /// Of the shard that ordered it. The next one sends all markers itself, and numbers its orders again.
-        let life: Int
+        let sender: ShardLease<TransactionShard>
         var partitions: [TopicPartition]
         var hasRested = false
 
-        var isStale: Bool { life != sender.life }
+        var isStale: Bool { !sender.scope.isOpen }
 
         func with(_ partitions: [TopicPartition]) -> Parcel {
             var parcel = self
@@ -51,9 +47,17 @@ package final class MarkerDelivery: @unchecked Sendable {
         }
     }
 
+    private final class State {
+        var waiting: [BrokerID: Queue<Parcel>] = [:]
+        /// Each is the work of one turn. While there are any, a job of the loop is due that takes the first.
+        var slices = Queue<() -> Void>()
+        var busy: Set<BrokerID> = []
+        var resting = Queue<Parcel>()
+        var backoff = Backoff(10...1000)
+    }
+
     /// Of a request, in milliseconds.
     private static let limit: Int64 = 30_000
-    private static let pauses: ClosedRange<Int64> = 10...1000
     /// Markers in one request. Each is three elements at most, and the smallest broker reads 30,000.
     private static let requestLimit = 2_000
     /// Markers that are written here without a pause: a few milliseconds' work.
@@ -64,21 +68,14 @@ package final class MarkerDelivery: @unchecked Sendable {
     private let writer: MarkerWriter
     private let peers: PeerDirectory
     private let log: any LogSink
-
-    private var waiting: [BrokerID: Queue<Parcel>] = [:]
-    /// Each is the work of one turn. While there are any, a job of the loop is due that takes the first.
-    private var slices = Queue<() -> Void>()
-    private var busy: Set<BrokerID> = []
-    private var resting = Queue<Parcel>() {
-        didSet { restingCount.store(resting.count, ordering: .relaxed) }
-    }
-    /// Transactions with markers that nobody took, for whoever asks. One may count several times.
+    /// Ends at `stop`.
+    private let scope: Scope
+    private let bound: LoopBound<State>
+    /// Transactions with markers that nobody took, for metrics. One may count several times.
     package let restingCount = Atomic(0)
-    private var isStopped = false
-    private var timer: TimerToken?
-    private var pause = pauses.lowerBound
 
     private var loop: any EventLoop { peers.loop }
+    private var state: State { bound.value }
 
     init(
         own: BrokerID, view: CurrentView, writer: MarkerWriter, peers: PeerDirectory,
@@ -89,20 +86,21 @@ package final class MarkerDelivery: @unchecked Sendable {
         self.writer = writer
         self.peers = peers
         self.log = log
+        scope = Scope(on: peers.loop)
+        bound = LoopBound(State(), on: peers.loop)
     }
 
     /// Carries out an order of a shard. From a job of its driver.
-    func deliver(_ order: MarkerOrder, for sender: TransactionCoordinator.Driver) {
-        route(Parcel(order: order, sender: sender, life: sender.life, partitions: order.partitions))
+    func deliver(_ order: MarkerOrder, for sender: ShardLease<TransactionShard>) {
+        route(Parcel(order: order, sender: sender, partitions: order.partitions))
     }
 
     /// Nothing more is sent.
     package func stop() {
         loop.execute { [self] in
-            (isStopped, waiting, resting) = (true, [:], Queue())
-            slices.removeAll()
-            if let timer { loop.cancel(timer) }
-            timer = nil
+            scope.end()
+            (state.waiting, state.resting, state.slices) = ([:], Queue(), Queue())
+            restingCount.store(0, ordering: .relaxed)
             peers.close()
         }
     }
@@ -130,7 +128,7 @@ package final class MarkerDelivery: @unchecked Sendable {
         if !byLeader.isEmpty { loop.enter { [self, byLeader] in send(parcel, byLeader) } }
         if here.isEmpty { return }
         let local = parcel.with(here)
-        if here.count > Self.sliceLimit { return loop.execute { [self] in writeInSlices(local) } }
+        if here.count > Self.sliceLimit { return scope.execute { [self] in writeInSlices(local) } }
         writer.write(local.appended, to: here) { [self] in conclude(local, $0) }
     }
 
@@ -148,43 +146,43 @@ package final class MarkerDelivery: @unchecked Sendable {
     }
 
     private func addSlice(_ work: @escaping () -> Void) {
-        if isStopped { return }
-        if slices.isEmpty { loop.execute { [self] in runSlice() } }
-        slices.append(work)
+        if state.slices.isEmpty { scope.execute { [self] in runSlice() } }
+        state.slices.append(work)
     }
 
     private func runSlice() {
-        let work = slices.popFirst()
+        let work = state.slices.popFirst()
         // Before the work, which may add slices.
-        if !slices.isEmpty { loop.execute { [self] in runSlice() } }
+        if !state.slices.isEmpty { scope.execute { [self] in runSlice() } }
         work?()
     }
 
     private func send(_ parcel: Parcel, _ byLeader: [BrokerID: [TopicPartition]]) {
+        guard scope.isOpen else { return }
         for (leader, partitions) in byLeader.sorted(by: { $0.key < $1.key }) {
             for piece in parcel.with(partitions).pieces(limit: Self.requestLimit) {
-                waiting[leader, default: Queue()].append(piece)
+                state.waiting[leader, default: Queue()].append(piece)
             }
             sendWaiting(to: leader)
         }
     }
 
     private func sendWaiting(to leader: BrokerID) {
-        if busy.contains(leader) { return }
+        if state.busy.contains(leader) { return }
         // An answer names producers only: two parcels of one cannot be told apart in it.
         var producers: Set<ProducerID> = []
         let parcels =
-            waiting[leader]?.take(limit: Self.requestLimit) {
+            state.waiting[leader]?.take(limit: Self.requestLimit) {
                 producers.insert($0.order.producer.id).inserted
             } ?? []
         if parcels.isEmpty {
-            waiting[leader] = nil
+            state.waiting[leader] = nil
             return
         }
         guard let link = peers.link(toLeader: leader) else {
             return answered(nil, by: leader, parcels)
         }
-        busy.insert(leader)
+        state.busy.insert(leader)
         link.call(WriteTxnMarkersRequest(parcels.map(\.marker)), within: Self.limit) { [self] in
             answered(try? $0.get(), by: leader, parcels)
         }
@@ -194,7 +192,7 @@ package final class MarkerDelivery: @unchecked Sendable {
     private func answered(
         _ response: WriteTxnMarkersResponse?, by leader: BrokerID, _ parcels: [Parcel]
     ) {
-        if response == nil, var others = waiting.removeValue(forKey: leader) {
+        if response == nil, var others = state.waiting.removeValue(forKey: leader) {
             // Another broker may lead by now.
             while let parcel = others.popFirst() { rest(parcel) }
         }
@@ -203,7 +201,7 @@ package final class MarkerDelivery: @unchecked Sendable {
             let answers = codes[parcel.order.producer.id]
             conclude(parcel, parcel.partitions.map { answers?[$0] ?? .notLeaderOrFollower })
         }
-        busy.remove(leader)
+        state.busy.remove(leader)
         sendWaiting(to: leader)
     }
 
@@ -231,7 +229,7 @@ package final class MarkerDelivery: @unchecked Sendable {
 
     private func report(_ partitions: [TopicPartition], _ parcel: Parcel) {
         let order = parcel.order
-        parcel.sender.perform(in: parcel.life) {
+        parcel.sender.perform {
             $0.markersWritten(partitions, by: order.number, of: order.transactionalID, at: $1)
         }
     }
@@ -239,17 +237,18 @@ package final class MarkerDelivery: @unchecked Sendable {
     // MARK: Resting
 
     private func rest(_ parcel: Parcel) {
-        if isStopped || parcel.isStale { return }
-        if resting.isEmpty, !parcel.hasRested { pause = Self.pauses.lowerBound }
+        guard scope.isOpen, !parcel.isStale else { return }
+        let isFirst = state.resting.isEmpty
+        if isFirst, !parcel.hasRested { state.backoff.reset() }
         var parcel = parcel
         parcel.hasRested = true
-        resting.append(parcel)
-        if timer != nil { return }
-        timer = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in
-            timer = nil
-            pause = min(2 * pause, Self.pauses.upperBound)
-            while !resting.isEmpty {
-                let rested = resting.take(limit: Self.sliceLimit)
+        state.resting.append(parcel)
+        restingCount.store(state.resting.count, ordering: .relaxed)
+        if !isFirst { return }
+        scope.schedule(after: state.backoff.next()) { [self] in
+            restingCount.store(0, ordering: .relaxed)
+            while !state.resting.isEmpty {
+                let rested = state.resting.take(limit: Self.sliceLimit)
                 addSlice { [self] in for parcel in rested where !parcel.isStale { route(parcel) } }
             }
         }

@@ -41,10 +41,21 @@ struct MarkerWriter: Sendable {
         }
         var codes = [ErrorCode](repeating: .noError, count: partitions.count)
         var waits: [(place: Int, wait: Wait)] = []
+        var (topic, replicas): (String, [Partition?]) = ("", [])
         for (place, id) in partitions.enumerated() {
+            // The partitions of a topic come together, so it is looked up once.
+            if id.topic.exact != topic.exact {
+                (topic, replicas) = (id.topic, cluster.partitions(of: id.topic))
+            }
+            let index = Int(id.partition.rawValue)
+            let replica = replicas.indices.contains(index) ? replicas[index] : nil
             do throws(Refusal) {
+                let partition =
+                    if let replica, replica.isLeading { replica } else {
+                        try cluster.partition(id.topic, id.partition.rawValue)
+                    }
                 // Each log writes its offset into the batch.
-                let wait = try write(marker, batch.detached, to: id, in: cluster, at: now)
+                let wait = try write(marker, batch.detached, to: partition, at: now)
                 if let wait { waits.append((place, wait)) }
             } catch {
                 codes[place] = error.codeForCoordinator
@@ -66,10 +77,9 @@ struct MarkerWriter: Sendable {
 
     /// Returns nil where the marker is committed.
     private func write(
-        _ marker: AppendedMarker, _ batch: Bytes, to id: TopicPartition, in cluster: ClusterView,
-        at now: Timestamp
+        _ marker: AppendedMarker, _ batch: Bytes, to partition: Partition, at now: Timestamp
     ) throws(Refusal) -> Wait? {
-        let partition = try cluster.partition(id.topic, id.partition.rawValue)
+        let id = partition.id
         if id.topic == CoordinatorTopic.offsets {
             guard let driver = groups.driver(ofPartition: id.partition) else {
                 throw Refusal(.notCoordinator, "the groups of \(id) are not loaded yet")

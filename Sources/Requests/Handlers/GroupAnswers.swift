@@ -1,4 +1,4 @@
-package import ApusCoordinatorShards
+internal import ApusCoordinatorShards
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -16,7 +16,7 @@ extension GroupCoordinator {
     /// Takes a step in the group's shard, and answers with what it answers.
     ///
     /// - Precondition: the step answers with a `Response`.
-    package func answer<Response: CodedAnswer>(
+    func answer<Response: CodedAnswer>(
         _ call: Call<Response>, in group: String, _ step: @escaping Driver.Step
     ) {
         submit(group, for: call, step) { (result: Result<Response, Refusal>) in

@@ -6,14 +6,8 @@ internal import ApusPrimitives
 /// came before it. So a record that never gets to the disk holds up all that comes after it: whoever
 /// learns of that gives it up, and begins with a new value.
 struct CommittedOutputs<Output: Sendable> {
-    private struct Waiting {
-        let output: Output
-        /// Everything below it has to be committed,
-        let end: Offset
-        /// and this on disk, where the topic asks for it.
-        let flushed: Offset
-    }
-    private var waiting = Queue<Waiting>()
+    /// Each with the offset below which everything has to be on disk, too.
+    private var waiting = OffsetWaits<(output: Output, flushed: Offset)>()
     /// The offset after the last record appended, and after the last that has to be on disk.
     private var end = Offset.zero
     private var flushEnd = Offset.zero
@@ -28,7 +22,7 @@ struct CommittedOutputs<Output: Sendable> {
     }
 
     mutating func add(_ output: Output) {
-        waiting.append(Waiting(output: output, end: end, flushed: flushEnd))
+        waiting.append((output, flushEnd), until: end)
     }
 
     mutating func note(committed: Offset) { self.committed = max(self.committed, committed) }
@@ -36,10 +30,9 @@ struct CommittedOutputs<Output: Sendable> {
 
     /// Takes out the oldest, if it may go now.
     mutating func next() -> Output? {
-        guard let first = waiting.first, first.end <= committed, first.flushed <= onDisk else {
-            return nil
-        }
-        return waiting.popFirst()?.output
+        // Looking at the first one copies it, which only a topic that flushes needs.
+        if flushEnd > onDisk, let first = waiting.first, first.flushed > onDisk { return nil }
+        return waiting.popFirst(upTo: committed)?.output
     }
 
     /// Takes out the oldest, if it is late.

@@ -1,4 +1,4 @@
-package import ApusCoordinatorShards
+internal import ApusCoordinatorShards
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -6,7 +6,6 @@ internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// Requests that may wait for an answer; one more is refused.
 private let waitingLimit = 100_000
@@ -17,9 +16,6 @@ private let patienceMilliseconds: Int64 = 1000
 
 /// Delay before flushing again after the disk was full.
 private let saveMilliseconds: Int64 = 1000
-
-/// Between two attempts to read a partition: at first, and at most.
-private let readPauses: ClosedRange<Int64> = 1000...60_000
 
 /// How long an answer waits until its records are committed, as by Kafka's offsets.commit.timeout.ms.
 private let commitMilliseconds: Int64 = 5000
@@ -50,23 +46,19 @@ private final class Watcher: PartitionWaiter {
     func wake(at _: Int) { body() }
 }
 
-/// Runs a coordinator's shard of one partition of its topic. Every step is a job of its `StepQueue`,
-/// so they come one after another.
+/// Runs a coordinator's shard of one partition of its topic. It is used only by jobs of its `StepQueue`,
+/// so its steps come one after another. Others reach it through a `ShardHandle`.
 ///
 /// States: *loading* (a background thread reads the partition; requests wait a moment for it, then
 /// they are refused with COORDINATOR_LOAD_IN_PROGRESS), *active*, *unsaved* (what the shard appended
 /// did not get to the disk; a background thread tries again until it is there, and then the shard is
 /// reloaded), *unread* (loading has failed, and starts over after a pause), and *gone* (the partition went elsewhere,
 /// or its directory is offline). The last three refuse requests with NOT_COORDINATOR. Inputs: requests, transaction
-/// markers, `metadataChanged` and `resign` from any thread; the partition's high watermark; timers.
+/// markers, `metadataChanged` and `resign`; the partition's high watermark; timers.
 /// Effects are those of the shard: records are appended at once, answers and orders leave when what
 /// was appended before them is committed.
-///
-/// `@unchecked Sendable`: the variables are touched by jobs of `steps` alone; the rest never changes.
-package final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked Sendable {
-    package typealias Step = @Sendable (inout Shard, ShardCall) -> [Shard.Effect]
-    /// Called by a job of the driver, when what the order rests on is committed.
-    typealias OrderHandler = @Sendable (Shard.Order, ShardDriver<Shard>) -> Void
+final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
+    typealias Step = @Sendable (inout Shard, ShardCall) -> [Shard.Effect]
 
     private struct Answered: Sendable {
         /// In the order of the answers: a request may be much older.
@@ -75,133 +67,92 @@ package final class ShardDriver<Shard: CoordinatorShard & ~Copyable>: @unchecked
         let answer: Shard.Answer
     }
 
-    let partition: Partition
-    /// That in which the shard is led here.
-    let epoch: LeaderEpoch
+    private let partition: Partition
+    /// The leader epoch in which the shard is led here.
+    private let epoch: LeaderEpoch
     private let steps: StepQueue
-    private let lossCount = Atomic(0)
     private let loader: ShardLoader<Shard>
     private let compression: Compression
-    private let handleOrder: OrderHandler
+    private let handleOrder: ShardLease<Shard>.OrderHandler
     private var world: World { loader.world }
 
-    /// nil unless active; `absence` is why.
+    /// Ends, and is replaced, each time that the shard is given up.
+    private var scope: Scope
+    /// These two are nil unless active; `absence` says why.
     private var shard: Shard?
+    private var lease: ShardLease<Shard>?
     private var absence = Absence.loading
-    private var readPause = readPauses.lowerBound
+    private var loadBackoff = Backoff(1000...60_000)
     /// Of the high watermark, while the shard is active.
     private var watcher: Watcher?
     private var cluster: MetadataImage
     /// Requests that came before the shard was loaded; nil when none may wait any more.
-    private var early: [@Sendable () -> Void]? = []
+    private var early: [() -> Void]? = []
     private var waiting: [ShardTicket: @Sendable (Result<Shard.Answer, Refusal>) -> Void] = [:]
     private var lastTicket: UInt64 = 0
     private var lastAnswer: UInt64 = 0
     private var answers = CommittedOutputs<Answered>()
     private var orders = CommittedOutputs<Shard.Order>()
     /// Set while answers wait for their commit.
-    private var commitTimer: StepQueue.Alarm?
-    private var timers: [Shard.Timer: StepQueue.Alarm] = [:]
+    private var commitTimer: Alarm
+    private var timers: [Shard.Timer: Alarm] = [:]
     private var lastStep = MonotonicTime(nanoseconds: .min)
 
     init(
-        of partition: Partition, _ loader: ShardLoader<Shard>, steps: StepQueue,
-        compression: Compression,
-        cluster: MetadataImage, handleOrder: @escaping OrderHandler
+        of partition: Partition, in epoch: LeaderEpoch, _ loader: ShardLoader<Shard>,
+        steps: StepQueue, compression: Compression, cluster: MetadataImage,
+        handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.loader = loader
         self.partition = partition
-        epoch = partition.leaderEpoch
+        self.epoch = epoch
         self.steps = steps
         self.cluster = cluster
         self.compression = compression
         self.handleOrder = handleOrder
+        scope = Scope(on: steps)
+        commitTimer = Alarm(in: scope)
     }
 }
 
-// MARK: From any thread
+// MARK: Inputs, which `ShardHandle` and `ShardLease` describe
 
 extension ShardDriver where Shard: ~Copyable {
-    /// Names the present shard. It changes when that is given up, after which nothing may come of its orders.
-    var life: Int { lossCount.load(ordering: .relaxed) }
+    var overview: Shard.Overview? { shard?.overview }
 
-    /// Begins to load, and lets requests wait for it meanwhile. Once.
     func start() {
-        steps.run { [self] in
-            let end = steps.now.adding(milliseconds: patienceMilliseconds)
-            steps.schedule(at: end) { [self] in submitEarlyRequests() }
-            load()
-        }
+        scope.schedule(after: patienceMilliseconds) { [self] in submitEarlyRequests() }
+        load()
     }
 
-    /// Takes a step for a request. Of the step's answers one is for the request: `answer` gets it,
-    /// or the reason why there is none, on any loop, maybe before this returns.
-    ///
-    /// - Parameter connection: of the request, if there is one.
-    func submit(
-        version: Int16, client: ShardClient, on connection: (any Connection)?,
-        step body: @escaping Step,
-        answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
-    ) {
-        // Away from its loop the connection is muted already, or the request's first step is over.
-        let held = connection?.loop.isCurrent == true ? connection : nil
-        steps.run(for: held) { [self] in accept(version, client, body, answer) }
+    func perform(_ body: (inout Shard, ShardTime) -> [Shard.Effect]) {
+        let now = now
+        step { body(&$0, now) }
     }
 
-    /// Takes a step that nobody waits for. Nothing happens where the shard of that `life` is gone.
-    func perform(
-        in life: Int, _ body: @escaping @Sendable (inout Shard, ShardTime) -> [Shard.Effect]
-    ) {
-        steps.run { [self] in
-            if life != self.life { return }
-            let now = now
-            step { body(&$0, now) }
-        }
-    }
-
-    /// Appends the marker that ends a transaction in this partition, and lets the shard know.
-    ///
-    /// - Parameters:
-    ///   - batch: with the marker alone.
-    ///   - done: called once, from any thread: when the marker is committed (nil), or will not be.
     func appendMarker(
-        _ batch: Bytes, _ marker: AppendedMarker,
-        _ done: @escaping @Sendable (Refusal?) -> Void
+        _ batch: Bytes, _ marker: AppendedMarker, _ done: @escaping @Sendable (Refusal?) -> Void
     ) {
-        steps.run { [self] in
-            if shard == nil { return done(absence.refusal(Shard.subject)) }
-            do throws(Refusal) {
-                let result = try append(batch, .marker(marker))
-                shard?.replayEnd(of: marker.writer.id, isCommit: marker.isCommit)
-                if marker.isSettled(by: result) { return done(nil) }
-                partition.whenAcknowledged(result, done)
-            } catch {
-                done(error)
-            }
+        if shard == nil { return done(absence.refusal(Shard.subject)) }
+        do throws(Refusal) {
+            let result = try append(batch, .marker(marker))
+            shard?.replayEnd(of: marker.writer.id, isCommit: marker.isCommit)
+            if marker.isSettled(by: result) { return done(nil) }
+            partition.whenAcknowledged(result, done)
+        } catch {
+            done(error)
         }
     }
 
-    /// Gives `body` an overview of the shard, on any loop; nil where it is not loaded, or gone.
-    func overview(_ body: @escaping @Sendable (Shard.Overview?) -> Void) {
-        steps.run { [self] in body(shard?.overview) }
-    }
-
-    /// The cluster's topics, or settings that concern the shard, have changed.
     func metadataChanged(_ image: MetadataImage) {
-        steps.run { [self] in
-            cluster = image
-            shard?.cluster = image
-        }
+        cluster = image
+        shard?.cluster = image
     }
 
-    /// The partition is led elsewhere from now on, or the broker stops: everyone who waits is
-    /// refused.
-    func resign() {
-        steps.run { [self] in giveUp(.gone("this broker no longer leads \(partition.id)")) }
-    }
+    func resign() { giveUp(.gone("this broker no longer leads \(partition.id)")) }
 }
 
-// MARK: In a job: the shard's life
+// MARK: Loading and unloading
 
 extension ShardDriver where Shard: ~Copyable {
     private var now: ShardTime {
@@ -210,13 +161,16 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func load() {
-        guard case .loading = absence else { return }
-        let job: @Sendable () -> Void = { [self, cluster] in
-            let result = Result { () throws(LogReadError) in try loader.load(in: cluster) }
-            steps.run { [self] in loaded(result) }
+        absence = .loading
+        let job: @Sendable () -> Result<LoadedShard<Shard>, LogReadError> = { [loader, cluster] in
+            Result { () throws(LogReadError) in try loader.load(in: cluster) }
         }
-        if !partition.isBeingCut, world.background.submit(to: .loading, job) { return }
-        steps.schedule(at: steps.now.adding(milliseconds: 100)) { [self] in load() }
+        if !partition.isBeingCut,
+            scope.submit(to: .loading, of: world.background, job, then: loaded)
+        {
+            return
+        }
+        scope.schedule(after: 100) { [self] in load() }
     }
 
     /// Lets those who waited for the shard try, and nobody wait any more.
@@ -227,7 +181,6 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func loaded(_ result: Result<LoadedShard<Shard>, LogReadError>) {
-        guard case .loading = absence else { return }
         switch result {
         case .success(let loaded):
             do throws(LogError) {
@@ -242,8 +195,10 @@ extension ShardDriver where Shard: ~Copyable {
             shard = loaded.take()
             // It may have changed meanwhile.
             shard?.cluster = cluster
-            // Made once: each append wakes the watcher.
-            let job: StepQueue.Job = { [self] in sendCommitted() }
+            let driver = LoopBound(self, alreadyOn: steps)
+            lease = ShardLease(driver, on: steps, in: scope, epoch: epoch, handleOrder: handleOrder)
+            // Created once, because each append wakes the watcher.
+            let job: StepQueue.Job = { driver.hotValue.sendCommitted() }
             let watcher = Watcher { [steps] in steps.run(job) }
             self.watcher = watcher
             partition.park(watcher)
@@ -253,28 +208,23 @@ extension ShardDriver where Shard: ~Copyable {
         }
     }
 
-    /// Damage may be mended by then, or descriptors free.
+    /// By then damage may be repaired, or descriptors free.
     private func loadLater(after error: LogReadError) {
         world.log(.error, "\(Shard.subject) of \(partition.id) cannot be loaded: \(error)")
         giveUp(.unread("\(partition.id) cannot be read: \(error)"))
-        steps.schedule(at: steps.now.adding(milliseconds: readPause)) { [self] in
-            guard case .unread = absence else { return }
-            absence = .loading
-            load()
-        }
-        readPause = min(2 * readPause, readPauses.upperBound)
+        scope.schedule(after: loadBackoff.next()) { [self] in load() }
     }
 
     /// Nothing is coordinated here any more: everyone who waits is refused, and whoever comes.
     private func giveUp(_ absence: Absence) {
         shard = nil
-        lossCount.add(1, ordering: .relaxed)
+        lease = nil
+        exchange(&scope, with: Scope(on: steps)).end()
+        (commitTimer, timers) = (Alarm(in: scope), [:])
         self.absence = absence
         submitEarlyRequests()
         answers = CommittedOutputs()
         orders = CommittedOutputs()
-        for alarm in timers.values { steps.cancel(alarm) }
-        timers = [:]
         if let watcher = watcher.take() { partition.unpark(watcher) }
         let refused = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
         waiting = [:]
@@ -283,40 +233,35 @@ extension ShardDriver where Shard: ~Copyable {
 
     /// What the shard has replayed is not on disk and may never be: nothing may rest on it.
     private func lost(_ refusal: Refusal) {
-        if shard == nil { return }
         world.log(.error, "\(Shard.subject) of \(partition.id) are unloaded: \(refusal.message)")
         giveUp(.unsaved(refusal.message))
         saveLater()
     }
 
     private func saveLater() {
-        let time = steps.now.adding(milliseconds: saveMilliseconds)
-        steps.schedule(at: time) { [self] in
-            guard case .unsaved = absence else { return }
-            let accepted = world.background.submit(to: .loading) { [self] in
-                let result = Result { () throws(LogError) in try partition.log.flush() }
-                steps.run { [self] in saved(result) }
+        scope.schedule(after: saveMilliseconds) { [self] in
+            let isAccepted = scope.submit(to: .loading, of: world.background) { [partition] in
+                Result { () throws(LogError) in try partition.log.flush() }
+            } then: { [self] in
+                saved($0)
             }
-            if !accepted { saveLater() }
+            if !isAccepted { saveLater() }
         }
     }
 
     private func saved(_ result: Result<Void, LogError>) {
-        guard case .unsaved(let reason) = absence else { return }
         switch result {
-        case .success:
-            absence = .loading
-            load()
+        case .success: load()
         case .failure(.io), .failure(.syncRefused): saveLater()
-        case .failure: absence = .gone(reason)
+        case .failure: if case .unsaved(let reason) = absence { absence = .gone(reason) }
         }
     }
 }
 
-// MARK: In a job: steps and their effects
+// MARK: Steps and their effects
 
 extension ShardDriver where Shard: ~Copyable {
-    private func accept(
+    func accept(
         _ version: Int16, _ client: ShardClient, _ body: @escaping Step,
         _ answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
     ) {
@@ -352,8 +297,7 @@ extension ShardDriver where Shard: ~Copyable {
                 answers.add(Answered(number: lastAnswer, ticket: ticket, answer: answer))
             case .order(let order): orders.add(order)
             case .setTimer(let timer, let time): set(timer, at: time)
-            case .cancelTimer(let timer):
-                if let alarm = timers.removeValue(forKey: timer) { steps.cancel(alarm) }
+            case .cancelTimer(let timer): timers.removeValue(forKey: timer)?.cancel()
             case .note(let level, let line): world.log(level, line)
             }
         }
@@ -361,8 +305,8 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func set(_ timer: Shard.Timer, at time: MonotonicTime) {
-        if let alarm = timers.removeValue(forKey: timer) { steps.cancel(alarm) }
-        timers[timer] = steps.schedule(at: time) { [self] in
+        if timers[timer] == nil { timers[timer] = Alarm(in: scope) }
+        timers[timer]?.set(at: time) { [self] in
             timers[timer] = nil
             step { $0.fired(timer, at: now) }
         }
@@ -415,14 +359,16 @@ extension ShardDriver where Shard: ~Copyable {
     }
 
     private func waitForDisk(_ result: AppendResult, end: Offset) {
-        partition.whenOnDisk(result) { [self] refusal in
-            steps.run { [self] in
-                if let refusal { return lost(refusal) }
-                answers.note(onDisk: end)
-                orders.note(onDisk: end)
-                deliver()
-            }
+        partition.whenOnDisk(result) { [lease] refusal in
+            lease?.run { $0.flushed(upTo: end, refusal) }
         }
+    }
+
+    private func flushed(upTo end: Offset, _ refusal: Refusal?) {
+        if let refusal { return lost(refusal) }
+        answers.note(onDisk: end)
+        orders.note(onDisk: end)
+        deliver()
     }
 
     private func sendCommitted() {
@@ -433,10 +379,8 @@ extension ShardDriver where Shard: ~Copyable {
             orders.note(committed: committed)
             deliver()
         }
-        if answers.isEmpty || commitTimer != nil { return }
-        let (time, last) = (steps.now.adding(milliseconds: commitMilliseconds), lastAnswer)
-        commitTimer = steps.schedule(at: time) { [self] in
-            commitTimer = nil
+        if answers.isEmpty || commitTimer.isSet { return }
+        commitTimer.set(after: commitMilliseconds) { [self, last = lastAnswer] in
             let refusal = Refusal(
                 .coordinatorNotAvailable, "too few replicas have the records of \(Shard.subject)")
             while let one = answers.giveUpNext(if: { $0.number <= last }) {
@@ -450,10 +394,7 @@ extension ShardDriver where Shard: ~Copyable {
         while let one = answers.next() {
             waiting.removeValue(forKey: one.ticket)?(.success(one.answer))
         }
-        // Each in a job of its own: thousands may be due at once.
-        while let order = orders.next() {
-            steps.run { [self, life] in if life == self.life { handleOrder(order, self) } }
-        }
+        while let order = orders.next() { lease?.handle(order) }
     }
 }
 

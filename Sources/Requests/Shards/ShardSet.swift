@@ -15,7 +15,7 @@ package typealias GroupCoordinator = ShardSet<GroupShard>
 /// Callable from any thread. A request goes to the driver of the partition that its id (a group's, or a
 /// transactional id) belongs to; which drivers there are follows from the metadata, by `apply`.
 package final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
-    package typealias Driver = ShardDriver<Shard>
+    typealias Driver = ShardHandle<Shard>
 
     private struct State {
         var drivers: [Int32: Driver] = [:]
@@ -34,7 +34,7 @@ package final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
     private let damage: DamageWatch?
     let topic: CoordinatorTopic
     private let make: @Sendable (MetadataImage) -> Shard
-    private let handleOrder: Driver.OrderHandler
+    private let handleOrder: ShardLease<Shard>.OrderHandler
 
     /// - Parameters:
     ///   - make: a shard without state, from the metadata as it is then.
@@ -42,7 +42,7 @@ package final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
     init(
         _ topic: CoordinatorTopic, view: CurrentView, loops: [any EventLoop], world: World,
         damage: DamageWatch? = nil, make: @escaping @Sendable (MetadataImage) -> Shard,
-        handleOrder: @escaping Driver.OrderHandler
+        handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.topic = topic
         self.view = view

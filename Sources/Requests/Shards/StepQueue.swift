@@ -5,6 +5,8 @@ internal import Synchronization
 /// Runs the jobs of one shard one after another, where it can on the event loop that brings them. To wake
 /// another loop, and to be woken by it for the answer, costs more than most steps.
 ///
+/// To the shard it is an event loop, which only borrows its thread.
+///
 /// States: *free*; *taken*, by a loop that runs jobs or is about to.
 ///
 /// | input | free | taken |
@@ -18,16 +20,8 @@ internal import Synchronization
 ///
 /// Bound: a connection is not read while a job of it waits. So it has the jobs of one request here at most, and a
 /// heartbeat waits for no more than that of each other connection.
-final class StepQueue: Sendable {
+final class StepQueue: EventLoop {
     typealias Job = @Sendable () -> Void
-
-    /// A job that is to run later.
-    ///
-    /// `@unchecked Sendable`: `token` is touched on the home loop only.
-    final class Alarm: @unchecked Sendable {
-        fileprivate let isCancelled = Atomic(false)
-        fileprivate var token: TimerToken?
-    }
 
     private struct Waiting {
         let job: Job
@@ -45,6 +39,12 @@ final class StepQueue: Sendable {
         var waiting = Queue<Waiting>()
     }
 
+    private struct Timers {
+        var heap = TimerHeap()
+        /// When the home loop is to wake the queue. No timer is due earlier.
+        var wakeUp: MonotonicTime?
+    }
+
     /// For jobs that waited, before a loop's connections have their turn.
     private static let milliseconds: Int64 = 2
 
@@ -52,6 +52,10 @@ final class StepQueue: Sendable {
     private let loops: [any EventLoop]
     private let clock: any Clock
     private let state = Mutex(State())
+    /// The index of the loop that is running jobs, or -1.
+    private let runner = Atomic(-1)
+    private let timers = Guarded(Timers())
+    private let alarm: LoopBound<Alarm>
 
     /// - Parameters:
     ///   - home: keeps the timers, and runs what no other loop does.
@@ -60,65 +64,110 @@ final class StepQueue: Sendable {
         self.home = home
         self.loops = loops
         self.clock = clock
+        alarm = LoopBound(Alarm(in: Scope(on: home)), on: home)
     }
 
     /// When the home loop's turn began, or the clock's time. It may go back from one job to the next.
     var now: MonotonicTime { home.now }
 
+    /// Whether the caller is a job of this queue.
+    var isCurrent: Bool {
+        let index = runner.load(ordering: .relaxed)
+        return index >= 0 && loops[index].isCurrent
+    }
+
     /// Runs `job` before this returns, or later. From any thread, and from a job.
     ///
     /// - Parameter connection: whose request it is, if the caller is on its loop.
     func run(for connection: (any Connection)? = nil, _ job: @escaping Job) {
-        let isFree = state.withLock { state in
-            if state.isTaken { state.waiting.append(Waiting(job: job, connection: connection)) }
-            return !exchange(&state.isTaken, with: true)
-        }
         // The job may have run by now, but this loop hears of it only afterwards.
-        guard isFree else {
+        guard take(orQueue: job, for: connection) else {
             connection?.mute()
             return
         }
         let first = Waiting(job: job, connection: nil)
-        if loops.contains(where: { $0.isCurrent }) { return work(from: first) }
-        home.execute { [self] in work(from: first) }
+        guard let index = currentLoop else { return workAtHome(from: first) }
+        work(from: first, on: index)
     }
 
-    /// Runs `job` at the time or a little later.
-    @discardableResult
-    func schedule(at time: MonotonicTime, _ job: @escaping Job) -> Alarm {
-        let alarm = Alarm()
-        home.enter { [self] in
-            if alarm.isCancelled.load(ordering: .relaxed) { return }
-            alarm.token = home.schedule(at: time) { [self] in
-                run { if !alarm.isCancelled.load(ordering: .relaxed) { job() } }
-            }
+    /// As `run`, but never inside this call.
+    func execute(_ job: @escaping Job) {
+        if take(orQueue: job, for: nil) { workAtHome(from: Waiting(job: job, connection: nil)) }
+    }
+
+    private var currentLoop: Int? { loops.firstIndex { $0.isCurrent } }
+
+    /// Returns whether the queue was free, in which case the caller has to run the job.
+    private func take(orQueue job: @escaping Job, for connection: (any Connection)?) -> Bool {
+        state.withLock { state in
+            if state.isTaken { state.waiting.append(Waiting(job: job, connection: connection)) }
+            return !exchange(&state.isTaken, with: true)
         }
-        return alarm
     }
 
-    /// From a job. The alarm's job does not run after it.
-    func cancel(_ alarm: Alarm) {
-        alarm.isCancelled.store(true, ordering: .relaxed)
-        home.enter { [home] in if let token = alarm.token { home.cancel(token) } }
+    private func workAtHome(from first: Waiting) {
+        runner.store(-1, ordering: .relaxed)
+        home.execute { [self] in work(from: first, on: currentLoop ?? -1) }
     }
 
     /// - Precondition: the caller has taken the queue.
-    private func work(from first: Waiting) {
+    private func work(from first: Waiting, on index: Int) {
+        runner.store(index, ordering: .relaxed)
         first.run()
         var end: MonotonicTime?
         while let waiting = next() {
             let now = clock.monotonic()
-            if let end, now >= end { return home.execute { [self] in work(from: waiting) } }
+            if let end, now >= end { return workAtHome(from: waiting) }
             end = end ?? now.adding(milliseconds: Self.milliseconds)
             waiting.run()
         }
     }
 
-    /// Frees the queue where nothing waits.
+    /// Frees the queue if nothing waits.
     private func next() -> Waiting? {
         state.withLock { state in
             state.isTaken = !state.waiting.isEmpty
+            if !state.isTaken { runner.store(-1, ordering: .relaxed) }
             return state.waiting.popFirst()
         }
+    }
+
+    // MARK: Timers
+
+    /// From a job. Only a timer that is earlier than all others disturbs the home loop.
+    func schedule(at deadline: MonotonicTime, _ job: @escaping Job) -> TimerToken {
+        let deadline = max(deadline, MonotonicTime(nanoseconds: now.nanoseconds + 1))
+        let (token, isFirst) = timers.withLock { timers in
+            let isFirst = timers.wakeUp.map { deadline < $0 } ?? true
+            if isFirst { timers.wakeUp = deadline }
+            return (timers.heap.schedule(at: deadline, job), isFirst)
+        }
+        if isFirst { setAlarm() }
+        return token
+    }
+
+    /// From a job. The timer's job does not run afterwards.
+    func cancel(_ token: TimerToken) { _ = timers.withLock { $0.heap.cancel(token) } }
+
+    private func setAlarm() {
+        home.enter { [self] in
+            guard let time = timers.withLock({ $0.wakeUp }) else { return }
+            alarm.value.set(at: time) { [weak self] in
+                guard let self else { return }
+                run { [self, now] in runTimer(dueAt: max(time, now)) }
+            }
+        }
+    }
+
+    /// Runs the timers that are due, each in a job of its own, and then sets the alarm for the next.
+    private func runTimer(dueAt time: MonotonicTime) {
+        let job = timers.withLock { timers in
+            let job = timers.heap.popDue(at: time)
+            if job == nil { timers.wakeUp = timers.heap.nextDeadline() }
+            return job
+        }
+        guard let job else { return setAlarm() }
+        job()
+        run { [self] in runTimer(dueAt: time) }
     }
 }
