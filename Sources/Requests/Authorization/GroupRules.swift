@@ -37,10 +37,8 @@ extension OffsetCommitRequest: GuardedRequest {
         let answers = refused.map { topic in
             var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
-            answer.partitions = topic.partitions.map { asked in
-                var part = OffsetCommitResponse.OffsetCommitResponsePartition()
+            answer.partitions = topic.partitions.results { part, asked in
                 (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
-                return part
             }
             return answer
         }
@@ -106,11 +104,9 @@ extension OffsetFetchRequest: GuardedRequest {
         topics.map { asked in
             var answer = OffsetFetchResponse.OffsetFetchResponseTopic()
             answer.name = asked.name
-            answer.partitions = asked.partitionIndexes.map { index in
-                var part = OffsetFetchResponse.OffsetFetchResponsePartition()
+            answer.partitions = asked.partitionIndexes.results { part, index in
                 (part.partitionIndex, part.committedOffset) = (index, -1)
                 part.errorCode = code.rawValue
-                return part
             }
             return answer
         }
@@ -127,11 +123,9 @@ extension OffsetFetchRequest: GuardedRequest {
         return refused.map { asked in
             var answer = OffsetFetchResponse.OffsetFetchResponseTopics()
             (answer.name, answer.topicId) = (asked.name, asked.topicId)
-            answer.partitions = asked.partitionIndexes.map { index in
-                var part = OffsetFetchResponse.OffsetFetchResponsePartitions()
+            answer.partitions = asked.partitionIndexes.results { part, index in
                 (part.partitionIndex, part.committedOffset) = (index, -1)
                 part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
             }
             return answer
         }
@@ -144,20 +138,15 @@ extension OffsetDeleteRequest: GuardedRequest {
         guard access.allows(.delete, .group(groupId)) else {
             return .refused(.notAllowed(.groupAuthorizationFailed))
         }
-        let refused = access.takeRefused(from: &topics, .read) { .topic($0.name) }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { topic in
-            var answer = OffsetDeleteResponse.OffsetDeleteResponseTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { asked in
-                var part = OffsetDeleteResponse.OffsetDeleteResponsePartition()
-                part.partitionIndex = asked.partitionIndex
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
-            }
-            return answer
-        }
-        return .partly { $0.topics += answers }
+        return access.restrict(
+            &topics, to: .read, on: { .topic($0.name) }, results: \.topics,
+            deny: { answer, topic in
+                answer.name = topic.name
+                answer.partitions = topic.partitions.results { part, asked in
+                    part.partitionIndex = asked.partitionIndex
+                    part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                }
+            })
     }
 }
 extension OffsetDeleteResponse: RefusableResponse {}
@@ -227,13 +216,11 @@ extension ListGroupsRequest: GuardedRequest {
 
 extension DeleteGroupsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DeleteGroupsResponse> {
-        let answers = access.takeRefused(from: &groupsNames, .delete) { .group($0) }.map { id in
-            var answer = DeleteGroupsResponse.DeletableGroupResult()
-            answer.groupId = id
-            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
-            return answer
-        }
-        return answers.isEmpty ? .allowed : .partly { $0.results += answers }
+        access.restrict(
+            &groupsNames, to: .delete, on: { .group($0) }, results: \.results,
+            deny: {
+                ($0.groupId, $0.errorCode) = ($1, ErrorCode.groupAuthorizationFailed.rawValue)
+            })
     }
 }
 

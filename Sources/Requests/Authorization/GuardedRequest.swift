@@ -114,10 +114,35 @@ extension Access {
         return refused
     }
 
+    /// Takes the items for which `wish` is denied out of a request, and has a result for each added to the response.
+    ///
+    /// - Parameters:
+    ///   - results: where the response has its results.
+    ///   - deny: fills in the result of a denied item.
+    func restrict<Item, Response, Result: WireMessage>(
+        _ items: inout [Item], to wish: AccessOperation, on resource: (Item) -> AccessResource?,
+        results: any WritableKeyPath<Response, [Result]> & Sendable,
+        deny: (inout Result, Item) -> Void
+    ) -> Verdict<Response> {
+        let denied = takeRefused(from: &items, wish, resource).results(deny)
+        return denied.isEmpty ? .allowed : .partly { $0[keyPath: results] += denied }
+    }
+
     /// A topic by its id, which counts for handlers, too, or by its name.
     func topic(_ name: String?, _ id: UUID128) -> AccessResource? {
         if id != .zero { return image.topic(id).map { .topic($0.name) } }
         return name.flatMap { $0.isEmpty ? nil : .topic($0) }
+    }
+}
+
+extension Array {
+    /// A part of a response for each of these parts of a request.
+    func results<Result: WireMessage>(_ fill: (inout Result, Element) -> Void) -> [Result] {
+        map { item in
+            var result = Result()
+            fill(&result, item)
+            return result
+        }
     }
 }
 

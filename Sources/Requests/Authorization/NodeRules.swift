@@ -31,21 +31,15 @@ extension WriteTxnMarkersRequest: GuardedRequest {
             return .allowed
         }
         var response = WriteTxnMarkersResponse()
-        response.markers = markers.map { marker in
-            var result = WriteTxnMarkersResponse.WritableTxnMarkerResult()
+        response.markers = markers.results { result, marker in
             result.producerId = marker.producerId
-            result.topics = marker.topics.map { topic in
-                var part = WriteTxnMarkersResponse.WritableTxnMarkerTopicResult()
+            result.topics = marker.topics.results { part, topic in
                 part.name = topic.name
-                part.partitions = topic.partitionIndexes.map { index in
-                    var partition = WriteTxnMarkersResponse.WritableTxnMarkerPartitionResult()
+                part.partitions = topic.partitionIndexes.results { partition, index in
                     partition.partitionIndex = index
                     partition.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
-                    return partition
                 }
-                return part
             }
-            return result
         }
         return .refused(response)
     }
@@ -100,16 +94,12 @@ extension AlterReplicaLogDirsRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<AlterReplicaLogDirsResponse> {
         if access.allows(.alter, .cluster) { return .allowed }
         var response = AlterReplicaLogDirsResponse()
-        response.results = dirs.flatMap(\.topics).map { topic in
-            var result = AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult()
+        response.results = dirs.flatMap(\.topics).results { result, topic in
             result.topicName = topic.name
-            result.partitions = topic.partitions.map { index in
-                var partition = AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult()
+            result.partitions = topic.partitions.results { partition, index in
                 partition.partitionIndex = index
                 partition.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
-                return partition
             }
-            return result
         }
         return .refused(response)
     }

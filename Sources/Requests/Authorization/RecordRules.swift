@@ -34,11 +34,9 @@ extension ProduceRequest: GuardedRequest {
         topics.map { topic in
             var answer = ProduceResponse.TopicProduceResponse()
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
-            answer.partitionResponses = topic.partitionData.map { data in
-                var part = ProduceResponse.PartitionProduceResponse()
+            answer.partitionResponses = topic.partitionData.results { part, data in
                 part.index = data.index
                 part.fill(Refusal(code, "Authorization failed."))
-                return part
             }
             return answer
         }
@@ -101,77 +99,57 @@ extension ListOffsetsRequest: GuardedRequest {
         if replicaId == Self.debuggingReplicaID, access.allows(.clusterAction, .cluster) {
             return .allowed
         }
-        let refused = access.takeRefused(from: &topics, .describe) { .topic($0.name) }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { topic in
-            var answer = ListOffsetsResponse.ListOffsetsTopicResponse()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { asked in
-                var part = ListOffsetsResponse.ListOffsetsPartitionResponse()
-                part.partitionIndex = asked.partitionIndex
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
-            }
-            return answer
-        }
-        return .partly { $0.topics += answers }
+        return access.restrict(
+            &topics, to: .describe, on: { .topic($0.name) }, results: \.topics,
+            deny: { answer, topic in
+                answer.name = topic.name
+                answer.partitions = topic.partitions.results { part, asked in
+                    part.partitionIndex = asked.partitionIndex
+                    part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                }
+            })
     }
 }
 
 extension OffsetForLeaderEpochRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<OffsetForLeaderEpochResponse> {
         if access.allows(.clusterAction, .cluster) { return .allowed }
-        let refused = access.takeRefused(from: &topics, .describe) { .topic($0.topic) }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { topic in
-            var answer = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
-            answer.topic = topic.topic
-            answer.partitions = topic.partitions.map { asked in
-                var part = OffsetForLeaderEpochResponse.EpochEndOffset()
-                part.partition = asked.partition
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
-            }
-            return answer
-        }
-        return .partly { $0.topics += answers }
+        return access.restrict(
+            &topics, to: .describe, on: { .topic($0.topic) }, results: \.topics,
+            deny: { answer, topic in
+                answer.topic = topic.topic
+                answer.partitions = topic.partitions.results { part, asked in
+                    part.partition = asked.partition
+                    part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                }
+            })
     }
 }
 
 extension DeleteRecordsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DeleteRecordsResponse> {
-        let refused = access.takeRefused(from: &topics, .delete) { .topic($0.name) }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { topic in
-            var answer = DeleteRecordsResponse.DeleteRecordsTopicResult()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { asked in
-                var part = DeleteRecordsResponse.DeleteRecordsPartitionResult()
-                (part.partitionIndex, part.lowWatermark) = (asked.partitionIndex, -1)
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
-            }
-            return answer
-        }
-        return .partly { $0.topics += answers }
+        access.restrict(
+            &topics, to: .delete, on: { .topic($0.name) }, results: \.topics,
+            deny: { answer, topic in
+                answer.name = topic.name
+                answer.partitions = topic.partitions.results { part, asked in
+                    (part.partitionIndex, part.lowWatermark) = (asked.partitionIndex, -1)
+                    part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                }
+            })
     }
 }
 
 extension DescribeProducersRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DescribeProducersResponse> {
-        let refused = access.takeRefused(from: &topics, .read) { .topic($0.name) }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { topic in
-            var answer = DescribeProducersResponse.TopicResponse()
-            answer.name = topic.name
-            answer.partitions = topic.partitionIndexes.map { index in
-                var part = DescribeProducersResponse.PartitionResponse()
-                part.partitionIndex = index
-                part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                return part
-            }
-            return answer
-        }
-        return .partly { $0.topics += answers }
+        access.restrict(
+            &topics, to: .read, on: { .topic($0.name) }, results: \.topics,
+            deny: { answer, topic in
+                answer.name = topic.name
+                answer.partitions = topic.partitionIndexes.results { part, index in
+                    part.partitionIndex = index
+                    part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                }
+            })
     }
 }

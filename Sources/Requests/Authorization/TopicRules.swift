@@ -191,54 +191,45 @@ private func refusal(_ type: Int8) -> Refusal {
 
 extension DescribeConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DescribeConfigsResponse> {
-        let refused = access.takeRefused(from: &resources, .describeConfigs) {
-            resource($0.resourceType, $0.resourceName)
-        }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.map { asked in
-            var answer = DescribeConfigsResponse.DescribeConfigsResult()
-            (answer.resourceType, answer.resourceName) = (asked.resourceType, asked.resourceName)
-            let refusal = refusal(asked.resourceType)
-            (answer.errorCode, answer.errorMessage) = (refusal.code.rawValue, refusal.message)
-            return answer
-        }
-        return .partly { $0.results += answers }
+        access.restrict(
+            &resources, to: .describeConfigs, on: { resource($0.resourceType, $0.resourceName) },
+            results: \.results,
+            deny: { result, asked in
+                (result.resourceType, result.resourceName) = (
+                    asked.resourceType, asked.resourceName
+                )
+                let refusal = refusal(asked.resourceType)
+                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
+            })
     }
 }
 
 extension AlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<AlterConfigsResponse> {
-        let refused = access.takeRefused(from: &resources, .alterConfigs) {
-            resource($0.resourceType, $0.resourceName)
-        }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.flatMap { asked in
-            refusal(asked.resourceType).each(of: [asked]) {
-                (result: inout AlterConfigsResponse.AlterConfigsResourceResponse, asked) in
+        access.restrict(
+            &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
+            results: \.responses,
+            deny: { result, asked in
                 (result.resourceType, result.resourceName) = (
                     asked.resourceType, asked.resourceName
                 )
-            }
-        }
-        return .partly { $0.responses += answers }
+                let refusal = refusal(asked.resourceType)
+                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
+            })
     }
 }
 
 extension IncrementalAlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<IncrementalAlterConfigsResponse> {
-        let refused = access.takeRefused(from: &resources, .alterConfigs) {
-            resource($0.resourceType, $0.resourceName)
-        }
-        if refused.isEmpty { return .allowed }
-        let answers = refused.flatMap { asked in
-            refusal(asked.resourceType).each(of: [asked]) {
-                (result: inout IncrementalAlterConfigsResponse.AlterConfigsResourceResponse, asked)
-                in
+        access.restrict(
+            &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
+            results: \.responses,
+            deny: { result, asked in
                 (result.resourceType, result.resourceName) = (
                     asked.resourceType, asked.resourceName
                 )
-            }
-        }
-        return .partly { $0.responses += answers }
+                let refusal = refusal(asked.resourceType)
+                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
+            })
     }
 }

@@ -55,10 +55,8 @@ extension AddPartitionsToTxnRequest: GuardedRequest {
                 : refused.contains(topic.name) ? .topicAuthorizationFailed : .operationNotAttempted
             var answer = AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult()
             answer.name = topic.name
-            answer.resultsByPartition = topic.partitions.map { index in
-                var part = AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult()
+            answer.resultsByPartition = topic.partitions.results { part, index in
                 (part.partitionIndex, part.partitionErrorCode) = (index, code.rawValue)
-                return part
             }
             return answer
         }
@@ -81,10 +79,8 @@ extension TxnOffsetCommitRequest: GuardedRequest {
         let answers = refused.map { topic in
             var answer = TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic()
             answer.name = topic.name
-            answer.partitions = topic.partitions.map { asked in
-                var part = TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition()
+            answer.partitions = topic.partitions.results { part, asked in
                 (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
-                return part
             }
             return answer
         }
