@@ -4,17 +4,7 @@ package import ApusWireProtocol
 /// CreateTopics, versions 0 to 7: partitions and replication factor or explicit assignments,
 /// settings, and validate-only. Answered when the topics are in the metadata log and this broker
 /// serves them, so a client may produce at once; the request's timeout never comes to bear.
-struct CreateTopicsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...7
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: CreateTopicsRequest, _ call: Call<CreateTopicsResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension CreateTopicsRequest: ControllerRequest {
+extension CreateTopicsRequest: ForwardedRequest {
     package static var firstThrottledVersion: Int16? { 6 }
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 

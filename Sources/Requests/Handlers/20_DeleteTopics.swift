@@ -5,17 +5,8 @@ package import ApusWireProtocol
 
 /// DeleteTopics, versions 1 to 6: by name, or from 6 on by id too (KIP-516). The files are renamed
 /// at once and removed later.
-struct DeleteTopicsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...6
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: DeleteTopicsRequest, _ call: Call<DeleteTopicsResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension DeleteTopicsRequest: ControllerRequest {
+extension DeleteTopicsRequest: ForwardedRequest {
+    static var forwardedVersions: ClosedRange<Int16> { 1...versions.upperBound }
     package static var firstThrottledVersion: Int16? { 5 }
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 

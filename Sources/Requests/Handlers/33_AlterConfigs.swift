@@ -3,17 +3,7 @@ package import ApusWireProtocol
 
 /// AlterConfigs, versions 0 to 2: replaces all settings of a resource at once. Superseded by
 /// IncrementalAlterConfigs (KIP-339), still sent by older tools.
-struct AlterConfigsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...2
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: AlterConfigsRequest, _ call: Call<AlterConfigsResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension AlterConfigsRequest: ControllerRequest {
+extension AlterConfigsRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<AlterConfigsResponse> {

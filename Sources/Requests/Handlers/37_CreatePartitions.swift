@@ -4,17 +4,7 @@ package import ApusPrimitives
 package import ApusWireProtocol
 
 /// CreatePartitions, versions 0 to 3: more partitions for a topic, never fewer; keys move with it.
-struct CreatePartitionsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...3
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: CreatePartitionsRequest, _ call: Call<CreatePartitionsResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension CreatePartitionsRequest: ControllerRequest {
+extension CreatePartitionsRequest: ForwardedRequest {
     package static var firstThrottledVersion: Int16? { 3 }
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 

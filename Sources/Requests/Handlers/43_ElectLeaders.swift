@@ -4,17 +4,7 @@ package import ApusWireProtocol
 /// ElectLeaders, versions 0 to 2 (KIP-183, KIP-460): partitions go back to their first replica; or one that
 /// has no leader is given to a replica out of sync, at the price of records. That is the live replica with the
 /// best log, unless the request names another (`namedLeaders`).
-struct ElectLeadersHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...2
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: ElectLeadersRequest, _ call: Call<ElectLeadersResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension ElectLeadersRequest: ControllerRequest {
+extension ElectLeadersRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
     ) -> Decision<ElectLeadersResponse> { machine.electLeaders(self) }

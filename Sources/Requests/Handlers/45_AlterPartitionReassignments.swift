@@ -3,20 +3,7 @@ package import ApusWireProtocol
 
 /// AlterPartitionReassignments, versions 0 and 1 (KIP-455, KIP-860): partitions get other replicas, or what is
 /// under way is taken back. The answer says that it has begun; ListPartitionReassignments tells when it is done.
-struct AlterPartitionReassignmentsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...1
-
-    let controller: any ControllerAccess
-
-    func handle(
-        _ request: AlterPartitionReassignmentsRequest,
-        _ call: Call<AlterPartitionReassignmentsResponse>
-    ) {
-        controller.forward(request, call)
-    }
-}
-
-extension AlterPartitionReassignmentsRequest: ControllerRequest {
+extension AlterPartitionReassignmentsRequest: ForwardedRequest {
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     package func decide(

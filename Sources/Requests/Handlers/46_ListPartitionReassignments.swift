@@ -3,20 +3,7 @@ package import ApusWireProtocol
 
 /// ListPartitionReassignments, version 0 (KIP-455): which partitions have replicas that come or go. The controller
 /// answers, so that who has begun a reassignment sees it at once.
-struct ListPartitionReassignmentsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
-
-    let controller: any ControllerAccess
-
-    func handle(
-        _ request: ListPartitionReassignmentsRequest,
-        _ call: Call<ListPartitionReassignmentsResponse>
-    ) {
-        controller.forward(request, call)
-    }
-}
-
-extension ListPartitionReassignmentsRequest: ControllerRequest {
+extension ListPartitionReassignmentsRequest: ForwardedRequest {
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     package func decide(

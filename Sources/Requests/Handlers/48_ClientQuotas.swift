@@ -19,17 +19,7 @@ struct DescribeClientQuotasHandler: RequestHandler {
 }
 
 /// AlterClientQuotas, versions 0 and 1 (KIP-546). A quota counts from the next request on.
-struct AlterClientQuotasHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...1
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: AlterClientQuotasRequest, _ call: Call<AlterClientQuotasResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension AlterClientQuotasRequest: ControllerRequest {
+extension AlterClientQuotasRequest: ForwardedRequest {
     package func decide(_ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin)
         -> Decision<AlterClientQuotasResponse>
     { machine.alterClientQuotas(self) }

@@ -44,20 +44,7 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
 }
 
 /// AlterUserScramCredentials, version 0 (KIP-554): a user gets a password, or loses one.
-struct AlterUserScramCredentialsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
-
-    let controller: any ControllerAccess
-
-    func handle(
-        _ request: AlterUserScramCredentialsRequest,
-        _ call: Call<AlterUserScramCredentialsResponse>
-    ) {
-        controller.forward(request, call)
-    }
-}
-
-extension AlterUserScramCredentialsRequest: ControllerRequest {
+extension AlterUserScramCredentialsRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
     ) -> Decision<AlterUserScramCredentialsResponse> {

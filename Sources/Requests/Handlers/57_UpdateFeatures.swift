@@ -3,17 +3,7 @@ package import ApusWireProtocol
 
 /// UpdateFeatures, versions 0 to 2 (KIP-584, KIP-778): the cluster begins to use what all of its nodes can
 /// do, `metadata.version` among it, or stops using it. All that is named, or nothing, in every version.
-struct UpdateFeaturesHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...2
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: UpdateFeaturesRequest, _ call: Call<UpdateFeaturesResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension UpdateFeaturesRequest: ControllerRequest {
+extension UpdateFeaturesRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
     ) -> Decision<UpdateFeaturesResponse> { machine.updateFeatures(self, context) }

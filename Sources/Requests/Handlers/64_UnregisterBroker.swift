@@ -5,17 +5,7 @@ package import ApusWireProtocol
 
 /// UnregisterBroker, version 0 (KIP-631): the cluster forgets a broker that does not come back. One that
 /// runs is not stopped by it, and is known again after its next start.
-struct UnregisterBrokerHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
-
-    let controller: any ControllerAccess
-
-    func handle(_ request: UnregisterBrokerRequest, _ call: Call<UnregisterBrokerResponse>) {
-        controller.forward(request, call)
-    }
-}
-
-extension UnregisterBrokerRequest: ControllerRequest {
+extension UnregisterBrokerRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from origin: RequestOrigin
     ) -> Decision<UnregisterBrokerResponse> {

@@ -49,26 +49,26 @@ package enum BrokerRoutes {
             Route(
                 FindCoordinatorHandler(
                     view: view, coordinators: coordinators, topicCreation: topicCreation)),
-            Route(CreateTopicsHandler(controller: controller)),
-            Route(DeleteTopicsHandler(controller: controller)),
+            controller.route(CreateTopicsRequest.self),
+            controller.route(DeleteTopicsRequest.self),
             Route(DeleteRecordsHandler(view: view)),
             Route(OffsetForLeaderEpochHandler(view: view)),
             Route(DescribeConfigsHandler(view: view, broker: configuration)),
-            Route(AlterConfigsHandler(controller: controller)),
+            controller.route(AlterConfigsRequest.self),
             Route(AlterReplicaLogDirsHandler(moves: moves)),
             Route(DescribeLogDirsHandler(view: view, storage: storage, moves: moves)),
-            Route(CreatePartitionsHandler(controller: controller)),
-            Route(ElectLeadersHandler(controller: controller)),
-            Route(IncrementalAlterConfigsHandler(controller: controller)),
-            Route(AlterPartitionReassignmentsHandler(controller: controller)),
-            Route(ListPartitionReassignmentsHandler(controller: controller)),
+            controller.route(CreatePartitionsRequest.self),
+            controller.route(ElectLeadersRequest.self),
+            controller.route(IncrementalAlterConfigsRequest.self),
+            controller.route(AlterPartitionReassignmentsRequest.self),
+            controller.route(ListPartitionReassignmentsRequest.self),
             Route(DescribeQuorumHandler(quorum: quorum, peers: peers)),
             Route(VoterChangeHandler<AddRaftVoterRequest>(leader: leader)),
             Route(VoterChangeHandler<RemoveRaftVoterRequest>(leader: leader)),
             Route(DescribeClusterHandler(view: view)),
             Route(DescribeProducersHandler(view: view)),
-            Route(UnregisterBrokerHandler(controller: controller)),
-            Route(UpdateFeaturesHandler(controller: controller)),
+            controller.route(UnregisterBrokerRequest.self),
+            controller.route(UpdateFeaturesRequest.self),
             Route(ListConfigResourcesHandler(view: view)),
             Route(
                 DescribeTopicPartitionsHandler(
@@ -99,9 +99,9 @@ package enum BrokerRoutes {
             Route(UnexpectedLoginHandler<SaslHandshakeRequest>()),
             Route(UnexpectedLoginHandler<SaslAuthenticateRequest>()),
             Route(DescribeUserScramCredentialsHandler(view: view)),
-            Route(AlterUserScramCredentialsHandler(controller: controller)),
+            controller.route(AlterUserScramCredentialsRequest.self),
             Route(DescribeClientQuotasHandler(view: view)),
-            Route(AlterClientQuotasHandler(controller: controller)),
+            controller.route(AlterClientQuotasRequest.self),
         ] + Route.ofAccessRules(controller, isGuarded: isGuarded) { view.now.image }
     }
 
