@@ -87,6 +87,22 @@ struct TidyTests {
         expectNone(found)
     }
 
+    @Test(
+        "a node's state is owned through LoopBound or Guarded, and never merely claimed to be safe")
+    func ownership() {
+        let modules: Set = [
+            "Console", "Coordination", "CoordinatorShards", "Metadata", "Peers", "Requests",
+            "Server", "Settings",
+        ]
+        #expect(modules.isSubset(of: SourceTree.modules))
+        expectNone(
+            lines(of: written.filter { modules.contains($0.module) }) { _, line in
+                ["@unchecked Sendable", "nonisolated(unsafe)"].first { line.contains($0) }.map {
+                    "\($0) is banned here: use LoopBound or Guarded"
+                }
+            })
+    }
+
     @Test("a Secret has no ==, and prints as [hidden]")
     func secrets() throws {
         let home = try #require(written.first { $0.path == "Sources/Security/Secret.swift" })

@@ -16,9 +16,7 @@ internal import Synchronization
 ///
 /// Invariant: it is parked with every quiet partition. Leaders change on another thread, so one and the same
 /// reading says where it parks and what becomes quiet.
-///
-/// `@unchecked Sendable`: used on its connection's loop only, but for `wake`; `woken` has a lock.
-final class FollowerSession: PartitionWaiter, @unchecked Sendable {
+final class FollowerSession: PartitionWaiter, Sendable {
     private struct Entry {
         var target: FetchTarget
         /// Where the session is parked.
@@ -32,6 +30,16 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         let isFull: Bool
         var timer: TimerToken?
     }
+    private final class State {
+        /// What the next request must carry.
+        var nextEpoch: Int32 = 1
+        var entries: [Int: Entry] = [:]
+        var places: [FetchTarget.Identity: Int] = [:]
+        var lastPlace = 0
+        /// In the order in which they are read: under a limit of bytes each gets its turn.
+        var open: [Int] = []
+        var held: Held?
+    }
     private struct Woken {
         var places: Set<Int> = []
         /// A request is held, and nobody is on the way to look.
@@ -41,20 +49,15 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
     let id: Int32
     let connection: any Connection
     private let context: FollowerSessions
-    /// What the next request must carry.
-    private var nextEpoch: Int32 = 1
-    private var entries: [Int: Entry] = [:]
-    private var places: [FetchTarget.Identity: Int] = [:]
-    private var lastPlace = 0
-    /// In the order in which they are read: under a limit of bytes each gets its turn.
-    private var open: [Int] = []
-    private var held: Held?
+    private let bound: LoopBound<State>
+    private var state: State { bound.hotValue }
     private let woken = Mutex(Woken())
 
     init(id: Int32, _ connection: any Connection, context: FollowerSessions) {
         self.id = id
         self.connection = connection
         self.context = context
+        bound = LoopBound(State(), on: connection.loop)
     }
 
     // MARK: Requests
@@ -67,10 +70,10 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         isFirst: Bool
     ) {
         if !isFirst {
-            guard request.sessionEpoch == nextEpoch else {
+            guard request.sessionEpoch == state.nextEpoch else {
                 return call.answer(FetchResponse(.invalidFetchSessionEpoch))
             }
-            nextEpoch = nextEpoch == .max ? 1 : nextEpoch + 1
+            state.nextEpoch = state.nextEpoch == .max ? 1 : state.nextEpoch + 1
         }
         // The follower has something to say that does not wait for records.
         finish()
@@ -81,43 +84,44 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
             minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
             connection: connection.id, checks: context.checks)
-        held = Held(call: call, reading: reading, isFull: isFirst)
+        state.held = Held(call: call, reading: reading, isFull: isFirst)
         openWoken()
-        look(isNews: true, isLast: request.maxWaitMs <= 0 || context.longPolls.haveEnded)
-        if held != nil { hold(call, for: Int64(request.maxWaitMs)) }
+        read(isNews: true, isLast: request.maxWaitMs <= 0 || context.longPolls.haveEnded)
+        if state.held != nil { hold(call, for: Int64(request.maxWaitMs)) }
     }
 
     /// What it names is open, and comes after the others.
     private func update(_ request: FetchRequest) {
         var moved: Set<Int> = []
         for target in request.forgotten {
-            guard let place = places.removeValue(forKey: target.identity) else { continue }
-            entries.removeValue(forKey: place)?.partition?.unpark(self)
+            guard let place = state.places.removeValue(forKey: target.identity) else { continue }
+            state.entries.removeValue(forKey: place)?.partition?.unpark(self)
             moved.insert(place)
         }
         var named: [Int] = []
         for target in FetchTarget.distinct(request.named) {
-            let place = places[target.identity] ?? lastPlace + 1
-            lastPlace = max(lastPlace, place)
-            places[target.identity] = place
+            let place = state.places[target.identity] ?? state.lastPlace + 1
+            state.lastPlace = max(state.lastPlace, place)
+            state.places[target.identity] = place
             // The new target does not say what was told last, so the high watermark is told again.
-            entries[place, default: Entry(target: target)].target = target
-            entries[place]?.isOpen = true
+            state.entries[place, default: Entry(target: target)].target = target
+            state.entries[place]?.isOpen = true
             moved.insert(place)
             named.append(place)
         }
-        if !moved.isEmpty { open.removeAll { moved.contains($0) } }
-        open += named
+        if !moved.isEmpty { state.open.removeAll { moved.contains($0) } }
+        state.open += named
     }
 
-    var partitionCount: Int { entries.count }
+    var partitionCount: Int { state.entries.count }
 
     // MARK: Waiting
 
     private func hold(_ call: Call<FetchResponse>, for milliseconds: Int64) {
         let loop = connection.loop
-        held?.timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) { [self] in
-            held?.timer = nil
+        state.held?.timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) {
+            [self] in
+            state.held?.timer = nil
             finish()
         }
         // No other request will come.
@@ -132,15 +136,15 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             return !woken.mustTell
         }
         if hasNews || context.longPolls.haveEnded {
-            connection.loop.execute { [self] in lookAtWoken() }
+            connection.loop.execute { [self] in readWoken() }
         }
     }
 
     /// Answers what is held, with what there is.
     private func finish() {
-        if held == nil { return }
+        if state.held == nil { return }
         openWoken()
-        look(isNews: false, isLast: true)
+        read(isNews: false, isLast: true)
     }
 
     func wake(at place: Int) {
@@ -149,14 +153,14 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             defer { woken.mustTell = false }
             return woken.mustTell
         }
-        if mustTell { connection.loop.execute { [self] in lookAtWoken() } }
+        if mustTell { connection.loop.execute { [self] in readWoken() } }
     }
 
-    private func lookAtWoken() {
+    private func readWoken() {
         openWoken()
-        if held == nil { return }
-        look(isNews: false, isLast: context.longPolls.haveEnded)
-        if held != nil { awaitNews() }
+        if state.held == nil { return }
+        read(isNews: false, isLast: context.longPolls.haveEnded)
+        if state.held != nil { awaitNews() }
     }
 
     private func openWoken() {
@@ -164,9 +168,9 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
             defer { woken = Woken() }
             return woken.places.sorted()
         }
-        for place in places where entries[place]?.isOpen == false {
-            entries[place]?.isOpen = true
-            open.append(place)
+        for place in places where state.entries[place]?.isOpen == false {
+            state.entries[place]?.isOpen = true
+            state.open.append(place)
         }
     }
 
@@ -177,10 +181,10 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
     /// - Parameters:
     ///   - isNews: false where the same request is read again.
     ///   - isLast: whatever there is, is enough.
-    private func look(isNews: Bool, isLast: Bool) {
-        guard let held else { return }
-        let places = open
-        let reading = held.reading.reading(places.compactMap { entries[$0]?.target })
+    private func read(isNews: Bool, isLast: Bool) {
+        guard let held = state.held else { return }
+        let places = state.open
+        let reading = held.reading.reading(places.compactMap { state.entries[$0]?.target })
         var outcome = reading.read(isNews: isNews)
         park(at: places, outcome.sources)
         let isEnough =
@@ -195,10 +199,11 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
 
     /// Waits with partitions that are new. They count as woken: what came since they were read told nobody.
     private func park(at places: [Int], _ sources: [Partition?]) {
-        for (place, source) in zip(places, sources) where entries[place]?.partition !== source {
-            entries[place]?.partition?.unpark(self)
+        for (place, source) in zip(places, sources) where state.entries[place]?.partition !== source
+        {
+            state.entries[place]?.partition?.unpark(self)
             source?.park(self, at: place, forEnd: true)
-            entries[place]?.partition = source
+            state.entries[place]?.partition = source
             if source != nil { wake(at: place) }
         }
     }
@@ -206,10 +211,12 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
     private func answer(
         _ held: Held, _ places: [Int], _ outcome: inout FetchOutcome, _ plan: FetchPlan
     ) {
-        self.held = nil
+        state.held = nil
         if let timer = held.timer { connection.loop.cancel(timer) }
         let response = outcome.response(to: plan, for: connection, suspect: context.suspect)
-        for (place, target) in zip(places, outcome.targets) { entries[place]?.target = target }
+        for (place, target) in zip(places, outcome.targets) {
+            state.entries[place]?.target = target
+        }
         keepOpen(places, outcome) { !outcome.targets[$0].isSettled }
         held.call.answer(response, knowing: context.view)
     }
@@ -221,21 +228,21 @@ final class FollowerSession: PartitionWaiter, @unchecked Sendable {
         var (first, last): ([Int], [Int]) = ([], [])
         for (index, place) in places.enumerated() {
             if !isOpen(index) {
-                entries[place]?.isOpen = false
+                state.entries[place]?.isOpen = false
             } else if outcome.byteCount(at: index) > 0 {
                 last.append(place)
             } else {
                 first.append(place)
             }
         }
-        open = first + last
+        state.open = first + last
     }
 
     /// Answers what is held, and waits with no partition any more. On the loop.
     func end() {
         finish()
-        for entry in entries.values { entry.partition?.unpark(self) }
-        (entries, places, open, held) = ([:], [:], [], nil)
+        for entry in state.entries.values { entry.partition?.unpark(self) }
+        (state.entries, state.places, state.open, state.held) = ([:], [:], [], nil)
     }
 }
 

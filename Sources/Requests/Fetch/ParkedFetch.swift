@@ -17,10 +17,7 @@ internal import Synchronization
 /// An append costs a look at its own partition. All that the fetch names are read again only when
 /// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
 /// to every 20 ms: else a thousand of them would multiply the cost of each append.
-///
-/// `@unchecked Sendable`: `sources`, `byteCount`, the flags, `looks` and `timer` are touched on the loop alone;
-/// `woken` has a lock; the rest never changes.
-final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
+final class ParkedFetch: PartitionWaiter, Sendable {
     /// A partition that is there.
     private struct Source {
         let partition: Partition
@@ -29,6 +26,23 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         let wasLeading: Bool
         /// What there was to read last.
         var byteCount: Int
+    }
+
+    private final class State {
+        var sources: [Source]
+        /// Of all sources.
+        var byteCount: Int
+        var timer: TimerToken?
+        var isDone = false
+        /// The last reading withheld records for a check.
+        var isChecking: Bool
+        var isOverdue = false
+        /// How often it was woken although it had records already.
+        var wakeCount: Int64 = 0
+
+        init(_ sources: [Source], byteCount: Int, isChecking: Bool) {
+            (self.sources, self.byteCount, self.isChecking) = (sources, byteCount, isChecking)
+        }
     }
 
     /// How long past its deadline a fetch waits for a check.
@@ -40,16 +54,8 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
     private let longPolls: LongPolls
     private var loop: any EventLoop { call.connection.loop }
 
-    private var sources: [Source]
-    /// Of all sources.
-    private var byteCount: Int
-    private var timer: TimerToken?
-    private var isDone = false
-    /// The last reading withheld records for a check.
-    private var isChecking: Bool
-    private var isOverdue = false
-    /// How often it was woken though it had records already.
-    private var looks: Int64 = 0
+    private let bound: LoopBound<State>
+    private var state: State { bound.hotValue }
     /// Places among `sources` whose high watermark moved.
     private let woken = Mutex<Set<Int>>([])
 
@@ -62,34 +68,35 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         self.reading = reading
         self.sessions = sessions
         self.longPolls = longPolls
-        sources = outcome.sources.enumerated().compactMap { target, partition in
+        let sources = outcome.sources.enumerated().compactMap { target, partition in
             partition.map {
                 Source(
                     partition: $0, target: target, wasLeading: $0.isLeading,
                     byteCount: outcome.byteCount(at: target))
             }
         }
-        byteCount = outcome.byteCount
-        isChecking = outcome.isChecking
+        bound = LoopBound(
+            State(sources, byteCount: outcome.byteCount, isChecking: outcome.isChecking),
+            on: call.connection.loop)
     }
 
     /// Waits until woken with enough, or until `deadline`. On the loop.
     func park(until deadline: MonotonicTime) {
-        for (place, source) in sources.enumerated() {
+        for (place, source) in state.sources.enumerated() {
             source.partition.park(self, at: place, forEnd: reading.follower != nil)
         }
-        timer = loop.schedule(at: deadline) { [self] in passDeadline() }
+        state.timer = loop.schedule(at: deadline) { [self] in passDeadline() }
         call.connection.whenEnding(call.slot, .longPoll) { [self] in finish(isLast: true) }
         // An append between the first reading and the parking woke nobody.
-        look(at: Array(sources.indices))
+        check(state.sources.indices)
     }
 
     private func passDeadline() {
-        (isOverdue, timer) = (true, nil)
+        (state.isOverdue, state.timer) = (true, nil)
         finish(isLast: false)
-        if isDone { return }
+        if state.isDone { return }
         let end = loop.now.adding(milliseconds: Self.overtimeMilliseconds)
-        timer = loop.schedule(at: end) { [self] in finish(isLast: true) }
+        state.timer = loop.schedule(at: end) { [self] in finish(isLast: true) }
     }
 
     /// There may be more to read at `place`. From any thread; many calls before the loop comes
@@ -101,31 +108,33 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
         }
         if !isFirst { return }
         loop.execute { [self] in
-            if byteCount > 0 { looks += 1 }
-            let pause = min(looks / 4, 20)
-            if pause == 0 { return lookAtWoken() }
-            _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in lookAtWoken() }
+            if state.byteCount > 0 { state.wakeCount += 1 }
+            let pause = min(state.wakeCount / 4, 20)
+            if pause == 0 { return checkWoken() }
+            _ = loop.schedule(at: loop.now.adding(milliseconds: pause)) { [self] in checkWoken() }
         }
     }
 
-    private func lookAtWoken() {
+    private func checkWoken() {
         let places = woken.withLock { places in
             defer { places = [] }
             return places
         }
-        look(at: places.sorted())
+        check(places.sorted())
     }
 
-    private func look(at places: [Int]) {
-        if isDone { return }
-        if longPolls.haveEnded || isChecking || mayHaveEnough(at: places) { finish(isLast: false) }
+    private func check(_ places: some Collection<Int>) {
+        if state.isDone { return }
+        if longPolls.haveEnded || state.isChecking || mayHaveEnough(at: places) {
+            finish(isLast: false)
+        }
     }
 
     /// Whether reading everything again is worth it, after something changed at `places`.
-    private func mayHaveEnough(at places: [Int]) -> Bool {
+    private func mayHaveEnough(at places: some Collection<Int>) -> Bool {
         if places.count == reading.plan.targets.count { return true }
         for place in places {
-            let source = sources[place]
+            let source = state.sources[place]
             if source.wasLeading, !source.partition.isLeading { return true }
             do throws(Refusal) {
                 let slice = try reading.read(
@@ -133,37 +142,37 @@ final class ParkedFetch: PartitionWaiter, @unchecked Sendable {
                     room: reading.maxBytes, minOneBatch: true
                 ).slice
                 if slice.isTruncatedByLimit { return true }
-                byteCount += slice.count - source.byteCount
-                sources[place].byteCount = slice.count
+                state.byteCount += slice.count - source.byteCount
+                state.sources[place].byteCount = slice.count
             } catch {
                 return true
             }
         }
-        return byteCount >= reading.minBytes
+        return state.byteCount >= reading.minBytes
     }
 
     /// Reads everything again, and answers if there is enough, or nothing more to wait for.
     private func finish(isLast: Bool) {
-        if isDone { return }
+        if state.isDone { return }
         if !call.connection.isClosed {
             var outcome = reading.read()
-            let isDue = outcome.isEnough || isOverdue && !outcome.isChecking
+            let isDue = outcome.isEnough || state.isOverdue && !outcome.isChecking
             guard isDue || isLast || longPolls.haveEnded else { return note(outcome) }
             call.answer(
                 sessions.conclude(reading.plan, &outcome, for: call.connection),
                 knowing: reading.view)
         }
-        isDone = true
-        for source in sources { source.partition.unpark(self) }
-        if let timer { loop.cancel(timer) }
-        timer = nil
+        state.isDone = true
+        for source in state.sources { source.partition.unpark(self) }
+        if let token = state.timer.take() { loop.cancel(token) }
     }
 
     private func note(_ outcome: FetchOutcome) {
-        byteCount = outcome.byteCount
-        isChecking = outcome.isChecking
-        for place in sources.indices {
-            sources[place].byteCount = outcome.byteCount(at: sources[place].target)
+        state.byteCount = outcome.byteCount
+        state.isChecking = outcome.isChecking
+        for place in state.sources.indices {
+            let target = state.sources[place].target
+            state.sources[place].byteCount = outcome.byteCount(at: target)
         }
     }
 }

@@ -2,14 +2,12 @@ internal import ApusNetworking
 internal import ApusPrimitives
 
 /// Carries one request of this process to the broker's handlers, as if a client at `peerAddress` had sent it.
-///
-/// `@unchecked Sendable`: `answer` is touched on the loop only.
-final class LocalConnection: Connection, @unchecked Sendable {
+final class LocalConnection: Connection, Sendable {
     let id: UInt64
     let loop: any EventLoop
     let peerAddress: String
     let listenerName: String
-    private var answer: (@Sendable ([Payload]) -> Void)?
+    private let answer: Guarded<(@Sendable ([Payload]) -> Void)?>
 
     /// - Parameter answer: called once, on the loop, with the frame; with nothing if the connection is closed instead.
     init(
@@ -20,15 +18,15 @@ final class LocalConnection: Connection, @unchecked Sendable {
         self.loop = loop
         peerAddress = address
         listenerName = listener
-        self.answer = answer
+        self.answer = Guarded(answer)
     }
 
     var peer: String { "the console for \(peerAddress)" }
-    var isClosed: Bool { answer == nil }
+    var isClosed: Bool { answer.withLock { $0 == nil } }
 
     func reserveReply() -> ReplySlot { ReplySlot(sequence: 0) }
     func complete(_: ReplySlot, with payloads: [Payload]) { send(payloads) }
-    func send(_ payloads: [Payload]) { answer.take()?(payloads) }
+    func send(_ payloads: [Payload]) { answer.withLock { $0.take() }?(payloads) }
     func whenSent(_ body: @escaping @Sendable () -> Void) { loop.execute(body) }
     func close(_: String) { loop.enter { self.send([]) } }
 

@@ -15,9 +15,7 @@ package import ApusWireProtocol
 /// Who has not said who he is within half a minute is gone. Until then his requests are short.
 ///
 /// Where a listener asks for no login, the client is known from the start: by its certificate, if it has shown one.
-///
-/// `@unchecked Sendable`: used on the connection's loop alone.
-final class ClientSession: ConnectionHandler, @unchecked Sendable {
+final class ClientSession: ConnectionHandler {
     private enum State {
         /// Its certificate is looked at when the first request comes.
         case certified(PrincipalMapping)
@@ -40,6 +38,8 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
     private let users: CurrentView?
     private let strangers: NewestConnections
     private var state: State
+    /// Set until the first login.
+    private let loginTimeout: Alarm
     /// Of the last login.
     private var identity: Identity?
     /// Questions what is served, before the login. A client that asks in a version of the future asks again.
@@ -59,6 +59,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         self.security = security
         self.users = users
         self.strangers = strangers
+        loginTimeout = Alarm(in: Scope(on: connection.loop))
         if let oldest = strangers.add(connection) {
             oldest.loop.execute {
                 router.reject(oldest, "too many connections have not authenticated")
@@ -69,9 +70,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
         connection.limitFrames(
             to: security.login.map { $0.mostBytes + 1024 }
                 ?? router.frameLimit(for: .anonymous, on: connection))
-        let end = connection.loop.now.adding(milliseconds: Self.patienceMilliseconds)
-        _ = connection.loop.schedule(at: end) { [weak self, weak connection] in
-            guard let self, let connection, identity == nil else { return }
+        loginTimeout.set(after: Self.patienceMilliseconds) { [self] in
             // Controllers and load balancers connect only to see that this process lives.
             if !hasSpoken { return connection.close("it has sent no request") }
             router.reject(connection, "it has not authenticated")
@@ -246,6 +245,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
 
     private func admit(_ new: Identity, on connection: any Connection) {
         if identity == nil { strangers.remove(connection) }
+        loginTimeout.cancel()
         (identity, state) = (new, .known)
         connection.limitFrames(to: router.frameLimit(for: new.principal, on: connection))
     }
@@ -282,6 +282,7 @@ final class ClientSession: ConnectionHandler, @unchecked Sendable {
 
     func closed(_ connection: any Connection, reason: String) {
         if identity == nil { strangers.remove(connection) }
+        loginTimeout.cancel()
         router.closed(connection, reason: reason)
     }
 }

@@ -23,9 +23,7 @@ internal import Synchronization
 /// known to work (`DiskComparison`). For their comparisons this one keeps `Storage.diskWaitSeconds`.
 ///
 /// Time is counted in ticks, so that a paused process does not blame its disk.
-///
-/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
-final class DiskWatch: @unchecked Sendable {
+final class DiskWatch: Sendable {
     private struct Health {
         /// Ticks since the unfinished probe was submitted.
         var probeAge: Int?
@@ -49,6 +47,23 @@ final class DiskWatch: @unchecked Sendable {
         }
     }
 
+    private final class State {
+        var health: [Health]
+        let comparison: DiskComparison
+        /// The directories that were full or hanging at the last check.
+        var troubled: [Int] = []
+        var offlineCount = 0
+        /// Ticks for which the metadata log has waited for room.
+        var stalledTicks = 0
+        /// The other brokers' disks were found working during the current wait.
+        var othersWork = false
+
+        init(directoryCount: Int, _ comparison: DiskComparison) {
+            health = Array(repeating: Health(), count: directoryCount)
+            self.comparison = comparison
+        }
+    }
+
     private static let tickMilliseconds: Int64 = 1000
     private static let (hangTicks, fenceTicks, longestRoomDelay) = (4, 9, 32)
 
@@ -56,32 +71,28 @@ final class DiskWatch: @unchecked Sendable {
     private let member: MetadataMember
     private let heartbeats: Heartbeats
     private let withdrawals: Withdrawals
-    private let comparison: DiskComparison
     /// The index of the directory with the metadata log.
     private let home: Int
-    private var health: [Health]
-    /// The directories that were full or hanging at the last check.
-    private var troubled: [Int] = []
-    private var offlineCount = 0
-    /// Ticks for which the metadata log has waited for room.
-    private var stalledTicks = 0
-    /// The other brokers' disks were found working during the current wait.
-    private var othersWork = false
-    private var isStopped = false
+    /// On the quorum's loop; ends at `stop`.
+    private let scope: Scope
+    private let bound: LoopBound<State>
 
-    private var loop: any EventLoop { member.quorum.loop }
-    private var isActive: Bool { !isStopped && member.feed.newest.brokers.count > 1 }
+    private var state: State { bound.value }
+    private var isActive: Bool { member.feed.newest.brokers.count > 1 }
     private var onlineHealth: [Health] {
-        zip(storage.directories, health).filter { !$0.0.isOffline }.map(\.1)
+        zip(storage.directories, state.health).filter { !$0.0.isOffline }.map(\.1)
     }
     /// The longest of the current waits, for a probe or for room.
-    private var waitTicks: Int { max(onlineHealth.compactMap(\.probeAge).max() ?? 0, stalledTicks) }
+    private var waitTicks: Int {
+        max(onlineHealth.compactMap(\.probeAge).max() ?? 0, state.stalledTicks)
+    }
 
     init(
         _ storage: Storage, _ member: MetadataMember, _ heartbeats: Heartbeats,
         _ partitions: PartitionSet, epoch: BrokerEpoch
     ) {
-        comparison = DiskComparison(
+        scope = Scope(on: member.quorum.loop)
+        let comparison = DiskComparison(
             view: partitions.view,
             network: member.security.brokers(over: member.peers.network.sockets))
         self.storage = storage
@@ -91,36 +102,34 @@ final class DiskWatch: @unchecked Sendable {
             node: member.quorum.log.replica.id, epoch: epoch, storage: storage, cluster: member,
             partitions: partitions)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
-        health = storage.directories.map { _ in Health() }
+        bound = LoopBound(
+            State(directoryCount: storage.directories.count, comparison), on: scope.loop)
     }
 
     func start() {
         let changed: @Sendable () -> Void = { [weak self] in
             guard let self else { return }
-            loop.execute { self.reconcile() }
+            scope.execute { self.reconcile() }
         }
         for directory in storage.directories { directory.onTrouble(changed) }
         member.feed.follow { _, _ in changed() }
-        loop.execute { [self] in tick() }
+        scope.execute { [self] in tick() }
     }
 
     func stop() {
-        loop.execute { [self] in
-            isStopped = true
-            comparison.close()
+        scope.execute { [self] in
+            scope.end()
+            state.comparison.close()
         }
     }
 
     private func tick() {
-        if isStopped { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.tickMilliseconds)) { [weak self] in
-            self?.tick()
-        }
+        scope.schedule(after: Self.tickMilliseconds) { [self] in tick() }
         guard isActive else { return }
-        stalledTicks = member.quorum.isWaitingForRoom ? stalledTicks + 1 : 0
+        state.stalledTicks = member.quorum.isWaitingForRoom ? state.stalledTicks + 1 : 0
         for (index, directory) in storage.directories.enumerated() where !directory.isOffline {
-            health[index].tick(isFull: directory.isFull)
-            if health[index].probeAge == nil { probe(index) }
+            state.health[index].tick(isFull: directory.isFull)
+            if state.health[index].probeAge == nil { probe(index) }
         }
         compare()
         reconcile()
@@ -131,11 +140,11 @@ final class DiskWatch: @unchecked Sendable {
         // The last probe counts too: a disk whose every sync is slow does not work between two of them.
         let reported = max(wait, onlineHealth.map(\.lastProbeTicks).max() ?? 0)
         storage.diskWaitSeconds.store(Int32(clamping: reported), ordering: .relaxed)
-        guard wait >= Self.hangTicks, !othersWork else { return }
-        comparison.run(against: wait) { [self] found in
+        guard wait >= Self.hangTicks, !state.othersWork else { return }
+        state.comparison.run(against: wait) { [self] found in
             // The wait may have ended meanwhile.
-            guard isActive, waitTicks >= wait else { return }
-            othersWork = found
+            guard scope.isOpen, isActive, waitTicks >= wait else { return }
+            state.othersWork = found
             if !found, wait == Self.hangTicks {
                 storage.world.log(
                     .warn,
@@ -146,38 +155,39 @@ final class DiskWatch: @unchecked Sendable {
         }
     }
 
-    private func hangs(_ index: Int) -> Bool { othersWork && health[index].isSlow }
+    private func hangs(_ index: Int) -> Bool { state.othersWork && state.health[index].isSlow }
 
     private func probe(_ index: Int) {
         let directory = storage.directories[index]
-        let checksRoom = health[index].fullTicks >= health[index].roomDelay
-        let isTaken = storage.world.background.submit(to: .probing) { [self] in
+        let checksRoom = state.health[index].fullTicks >= state.health[index].roomDelay
+        let isTaken = scope.submit(to: .probing, of: storage.world.background) {
             directory.probe()
             if checksRoom { directory.checkRoom() }
-            loop.execute { [self] in
-                health[index].lastProbeTicks = health[index].probeAge.take() ?? 0
-                reconcile()
-            }
+        } then: { [self] in
+            let ticks = state.health[index].probeAge.take()
+            state.health[index].lastProbeTicks = ticks ?? 0
+            reconcile()
         }
-        if isTaken { health[index].probeAge = 0 }
+        if isTaken { state.health[index].probeAge = 0 }
     }
 
     private func reconcile() {
         guard isActive else { return standDown() }
-        if othersWork, waitTicks < Self.hangTicks { othersWork = false }
+        if state.othersWork, waitTicks < Self.hangTicks { state.othersWork = false }
         let directories = storage.directories
         let now = directories.indices.filter {
             !directories[$0].isOffline && (directories[$0].isFull || hangs($0))
         }
         logChanges(to: now)
-        troubled = now
+        state.troubled = now
         if hangs(home) { member.quorum.resign(because: "its disk does not respond") }
-        withdrawals.reconcile(troubled: troubled)
+        withdrawals.reconcile(troubled: state.troubled)
 
         let wantsFence =
-            othersWork && max(health[home].probeAge ?? 0, stalledTicks) >= Self.fenceTicks
-        if wantsFence != heartbeats.wantsFence || storage.offlineCount != offlineCount {
-            (heartbeats.wantsFence, offlineCount) = (wantsFence, storage.offlineCount)
+            state.othersWork
+            && max(state.health[home].probeAge ?? 0, state.stalledTicks) >= Self.fenceTicks
+        if wantsFence != heartbeats.wantsFence || storage.offlineCount != state.offlineCount {
+            (heartbeats.wantsFence, state.offlineCount) = (wantsFence, storage.offlineCount)
             heartbeats.beat()
         }
         if let failure = directories[home].failure {
@@ -187,21 +197,21 @@ final class DiskWatch: @unchecked Sendable {
 
     /// Takes back every effect if this broker has become the only one: nobody can take its place.
     private func standDown() {
-        if isStopped { return }
-        (troubled, stalledTicks, othersWork) = ([], 0, false)
+        (state.troubled, state.stalledTicks, state.othersWork) = ([], 0, false)
         withdrawals.reconcile(troubled: [])
         if exchange(&heartbeats.wantsFence, with: false) { heartbeats.beat() }
     }
 
     private func logChanges(to now: [Int]) {
-        for index in now where !troubled.contains(index) {
+        for index in now where !state.troubled.contains(index) {
             storage.world.log(
                 .warn,
                 "log directory \(storage.directories[index].path) "
                     + (hangs(index) ? "does not respond" : "is full")
                     + ": its replicas leave the in-sync sets that can do without them")
         }
-        for index in troubled where !now.contains(index) && !storage.directories[index].isOffline {
+        for index in state.troubled
+        where !now.contains(index) && !storage.directories[index].isOffline {
             storage.world.log(
                 .info,
                 "log directory \(storage.directories[index].path) can be written again: its "

@@ -4,16 +4,21 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Tells the active controller again and again that this broker lives, and asks it for leave to go.
+/// Tells the active controller again and again that this broker lives, and asks it for permission to shut down.
 ///
-/// A controller in this process needs no word, but of log directories that fail, and where it has fenced or
-/// forgotten this broker: it lives as long as the broker does.
-///
-/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
-final class Heartbeats: @unchecked Sendable {
+/// A controller in this process lives as long as the broker does. It gets a heartbeat only if a log directory has
+/// failed, or if it has fenced or forgotten this broker.
+final class Heartbeats: Sendable {
+    private final class State {
+        var awaitsResponse = false
+        /// The controller knows another process, or none, as this broker.
+        var isStale = false
+        var wantsFence = false
+    }
+
     /// How long a broker that stops waits for the controller, in milliseconds.
     private static let farewellMilliseconds: Int64 = 5000
-    private static let lookMilliseconds: Int64 = 50
+    private static let checkMilliseconds: Int64 = 50
 
     private let node: BrokerID
     private let epoch: BrokerEpoch
@@ -22,14 +27,18 @@ final class Heartbeats: @unchecked Sendable {
     /// Log directories that have failed.
     private let offline: @Sendable () -> [UUID128]
     private let log: any LogSink
-    private var isEnded = false
-    private var awaitsResponse = false
-    /// The controller knows another process, or none, as this broker.
-    private var isStale = false
-    /// The broker cannot follow the metadata, so it asks to be fenced. On the quorum's loop.
-    var wantsFence = false
+    /// Ends when the broker begins to shut down.
+    private let scope: Scope
+    private let bound: LoopBound<State>
 
     private var loop: any EventLoop { member.quorum.loop }
+    private var state: State { bound.value }
+
+    /// The broker cannot follow the metadata, so it asks to be fenced. On the quorum's loop.
+    var wantsFence: Bool {
+        get { state.wantsFence }
+        set { state.wantsFence = newValue }
+    }
 
     init(
         node: BrokerID, epoch: BrokerEpoch, interval: Int64, member: MetadataMember,
@@ -41,42 +50,45 @@ final class Heartbeats: @unchecked Sendable {
         self.interval = interval
         self.member = member
         self.log = log
+        scope = Scope(on: member.quorum.loop)
+        bound = LoopBound(State(), on: member.quorum.loop)
     }
 
     func start() { loop.execute { [self] in scheduleNext() } }
 
     private func scheduleNext() {
-        if isEnded { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: interval)) { [weak self] in
-            if self?.hearsNothing == false { self?.beat() }
-            self?.scheduleNext()
+        scope.schedule(after: interval) { [self] in
+            if !hearsNothing { beat() }
+            scheduleNext()
         }
     }
 
     /// Neither the last heartbeat nor the quorum's Fetch got a response. If this broker can still send, more
     /// heartbeats would prolong its session, and its partitions would wait for it that much longer.
     private var hearsNothing: Bool {
-        awaitsResponse && !member.quorum.machine.hasLeader(at: loop.now)
+        state.awaitsResponse && !member.quorum.machine.hasLeader(at: loop.now)
     }
 
     /// Sends a heartbeat now. On the quorum's loop.
     func beat() {
         let known = member.feed.image.broker(node)
         let isWellKnown = known?.epoch == epoch && known?.isFenced == false && !wantsFence
-        if isEnded || member.controller.isActive && isWellKnown && offline().isEmpty { return }
-        awaitsResponse = true
-        member.channel.ask(request) { [self] result in
-            loop.execute { [self] in
-                awaitsResponse = false
-                if case .success(let response) = result { note(response) }
-            }
+        if !scope.isOpen || member.controller.isActive && isWellKnown && offline().isEmpty {
+            return
         }
+        state.awaitsResponse = true
+        member.channel.ask(
+            request,
+            scope.callback { [self] result in
+                state.awaitsResponse = false
+                if case .success(let response) = result { note(response) }
+            })
     }
 
     private func note(_ response: BrokerHeartbeatResponse) {
-        let wasStale = isStale
-        isStale = response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
-        if isStale, !wasStale {
+        let wasStale = state.isStale
+        state.isStale = response.errorCode == ErrorCode.staleBrokerEpoch.rawValue
+        if state.isStale, !wasStale {
             log(
                 .error,
                 "the cluster no longer knows this process as broker \(node): another one has"
@@ -96,7 +108,7 @@ final class Heartbeats: @unchecked Sendable {
     /// left who could decide it, or after a few seconds.
     func end(_ done: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
-            isEnded = true
+            scope.end()
             let once = Once(done)
             var farewell = request
             farewell.wantShutDown = true
@@ -110,7 +122,7 @@ final class Heartbeats: @unchecked Sendable {
         let quorum = member.quorum
         if quorum.isLost, (quorum.machine.knownLeader?.id ?? node) == node { return farewell.run() }
         if loop.now >= deadline || member.quorum.hasLostMajority { return farewell.run() }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.lookMilliseconds)) { [self] in
+        _ = loop.schedule(at: loop.now.adding(milliseconds: Self.checkMilliseconds)) { [self] in
             wait(for: farewell, until: deadline)
         }
     }
