@@ -1,7 +1,6 @@
 package import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
-internal import LogCore
 
 /// Brokers come, become live, and go. Who is missing heartbeats is not decided here.
 extension ControllerMachine {

@@ -1,7 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
-internal import LogCore
 
 extension ControllerMachine {
     /// As many partitions as `recordLimit` says, and as many topics and settings.

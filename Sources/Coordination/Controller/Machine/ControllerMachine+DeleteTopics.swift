@@ -1,7 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
-internal import LogCore
 
 extension ControllerMachine {
     /// Deletes topics by name or, from version 6, by id. Each is answered once, in the request's

@@ -1,7 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
-internal import LogCore
 
 extension ControllerMachine {
     /// Notes in which log directories a broker's replicas lie (KIP-858).

@@ -2,7 +2,6 @@ internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
 package import ApusWireProtocol
-internal import LogCore
 
 // Vote, BeginQuorumEpoch and EndQuorumEpoch.
 //

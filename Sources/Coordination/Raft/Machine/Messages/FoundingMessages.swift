@@ -1,5 +1,4 @@
 internal import ApusMetadata
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 package import ApusWireProtocol
