@@ -135,7 +135,7 @@ struct EmbeddedFaultTests {
         faults.plan.withLock {
             $0.onRead = {
                 // The search has found the segment, and reads it without the log's lock.
-                guard onAnotherThread({ log.state.withLockIfAvailable { _ in } != nil }) else {
+                guard onAnotherThread({ log.state.isFree }) else {
                     return
                 }
                 faults.plan.withLock { $0.onRead = nil }

@@ -268,7 +268,9 @@ final class Faults: Sendable {
     }
 
     /// Somebody is about to do what may take a slow disk long.
-    func wait(_ path: String) { plan.withLock { $0.onDiskWait }?(path) }
+    func wait(_ path: String) {
+        HeldLocks.asAnotherThread { plan.withLock { $0.onDiskWait }?(path) }
+    }
 
     /// A sync is counted and may fail, but is not made: no test takes the power away, and without
     /// that what was written is there.
@@ -377,7 +379,7 @@ final class FaultyFile: File {
         -> Int
     {
         faults.reads.add(1, ordering: .relaxed)
-        faults.plan.withLock { $0.onRead }?()
+        HeldLocks.asAnotherThread { faults.plan.withLock { $0.onRead }?() }
         return unsafe try inner.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {

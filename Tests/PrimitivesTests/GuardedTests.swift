@@ -3,7 +3,7 @@ import Testing
 
 @Suite("Guarded state")
 struct GuardedTests {
-    private final class Recorder: LockScheduler {
+    private final class Recorder: ThreadScheduler {
         var uses: [(use: LockUse, held: [LockRank])] = []
         var messages: [String] = []
 
@@ -11,6 +11,8 @@ struct GuardedTests {
             uses.append((use, held.map(\.rank)))
         }
         func lockOrderBroken(_ message: String) { messages.append(message) }
+        func wait(until isOver: @escaping () -> Bool) { messages.append("waits: \(!isOver())") }
+        func hasSabotage(_ name: StaticString) -> Bool { "\(name)" == "known" }
     }
     private struct Failure: Error {}
 
@@ -50,6 +52,23 @@ struct GuardedTests {
         let box = Box(.leaf)
         #expect(throws: Failure.self) { try box.count.withLock { _ in throw Failure() } }
         #expect(HeldLocks.current.locks.isEmpty)
+    }
+
+    @Test("a thread with a scheduler sleeps through it")
+    func sleeping() {
+        let wakeUp = WakeUp()
+        let recorder = record {
+            wakeUp.sleep()
+            wakeUp.wake()
+            wakeUp.sleep()
+        }
+        #expect(recorder.messages == ["waits: true", "waits: false"])
+    }
+
+    @Test("only a scheduler switches a sabotage on")
+    func sabotage() {
+        #expect(!isSabotaged("known"))
+        _ = record { #expect(isSabotaged("known") && !isSabotaged("other")) }
     }
 
     @Test("threads exclude each other")

@@ -16,7 +16,7 @@ final class Hook: LogSink {
     private let observer = Mutex<@Sendable (String) -> Void>({ _ in })
 
     func observe(_ body: @escaping @Sendable (String) -> Void) { observer.withLock { $0 = body } }
-    func report(_ text: String) { observer.withLock { $0 }(text) }
+    func report(_ text: String) { HeldLocks.asAnotherThread { observer.withLock { $0 }(text) } }
     func write(_: LogLevel, _ line: String) { report(line) }
 }
 

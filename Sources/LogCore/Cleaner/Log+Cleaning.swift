@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 extension Log {
     /// What cleaning is doing with the log.

@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import Synchronization
 
 /// Slows a round down to its throttle, tells how far it has come, and ends it when asked to.
 struct CleaningPace {

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Synchronization
 
 /// The syncs of one log directory, each shared by all who wait for one.
 ///
@@ -23,8 +22,8 @@ final class GroupCommit: Sendable {
     private let world: World
     private let volume: (any Volume)?
     private let pool: FilePool
-    private let rounds = Mutex(CommitRounds())
-    private let costs = Mutex(SyncCosts())
+    private let rounds = Guarded(CommitRounds())
+    private let costs = Guarded(SyncCosts())
     /// Takes every request for the metadata log, because a log must not be in two rounds at once.
     /// nil in that instance itself.
     private let metadata: GroupCommit?

@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 extension Log {
     /// Returns when all records below `offset` are on disk, by a sync shared with whoever else

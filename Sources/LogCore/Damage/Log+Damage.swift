@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// A place in a log where something else lies than the batch that was written there.
 package struct DamagedPlace: Sendable, Equatable {

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Synchronization
 
 /// Logs that come from another log directory. A copy is filled beside the others, in a directory whose name
 /// ends with `-future`, as Kafka does it: nobody finds it there, and the next start removes it. When it has

@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// What is done for all logs from time to time, and at the end.
 extension LogDirectory {
@@ -86,7 +85,7 @@ extension LogDirectory {
         _ value: ((recoveryPoint: Offset?, start: Offset?, highWatermark: Offset)) -> Offset?
     ) -> [TopicPartition: Offset] {
         var offsets: [TopicPartition: Offset] = [:]
-        for log in state.withLock({ Array($0.logs.values) }) {
+        for log in logs(where: { _ in true }) {
             if let values = log.checkpointValues(), let offset = value(values) {
                 offsets[log.topicPartition] = offset
             }

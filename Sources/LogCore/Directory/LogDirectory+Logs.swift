@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// Making, adopting and deleting logs.
 extension LogDirectory {

@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// One entry of `log.dirs`: the logs in it, its lock, its checkpoints, its clean-stop marker.
 ///
@@ -18,10 +17,10 @@ package final class LogDirectory: Sendable {
     package let likelyLives: UnbrokenLives
     let context: DirectoryContext
     let checkpoints: DirectoryCheckpoints
-    let state: Mutex<State>
+    let state: Guarded<State>
     /// Held by whoever makes or deletes a log, so that `state` is never held while a disk is
     /// awaited.
-    let changes = Mutex<Void>(())
+    let changes = Guarded((), rank: .logDirectory)
 
     struct State: Sendable {
         var logs: [TopicPartition: Log]
@@ -45,7 +44,7 @@ package final class LogDirectory: Sendable {
         self.context = context
         self.checkpoints = checkpoints
         self.report = report
-        state = Mutex(State(logs: logs, lock: lock))
+        state = Guarded(State(logs: logs, lock: lock))
     }
 
     // MARK: Opening
@@ -207,6 +206,6 @@ package final class LogDirectory: Sendable {
 
     /// The logs that `isWanted`, in no order worth mentioning; cheaper than all of them in order.
     func logs(where isWanted: (Log) -> Bool) -> [Log] {
-        state.withLock { Array($0.logs.values) }.filter(isWanted)
+        state.withLock { $0.logs.values.inRepeatableOrder { $0.topicPartition } }.filter(isWanted)
     }
 }

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Synchronization
 
 /// One offset checkpoint of a directory as it is on disk, and the only writer of it.
 ///
@@ -14,7 +13,7 @@ final class OffsetCheckpointFile: Sendable {
 
     private let kind: OffsetCheckpoint
     private let directory: String
-    private let stored: Mutex<Stored>
+    private let stored: Guarded<Stored>
     /// The file could not be believed when the directory was opened, and counted as empty.
     let wasLost: Bool
 
@@ -33,7 +32,7 @@ final class OffsetCheckpointFile: Sendable {
                 .warn, "\(error): it is rebuilt from the logs; \(kind.consequence)")
         }
         wasLost = offsets == nil
-        stored = Mutex(Stored(offsets: offsets ?? [:], isLost: offsets == nil))
+        stored = Guarded(Stored(offsets: offsets ?? [:], isLost: offsets == nil), rank: .checkpoint)
     }
 
     subscript(partition: TopicPartition) -> Offset? { stored.withLock { $0.offsets[partition] } }

@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// What a log says of itself.
 extension Log {

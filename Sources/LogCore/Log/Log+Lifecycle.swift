@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Synchronization
 
 /// What the log's directory asks of it: for its checkpoints, for a clean stop, for a deletion.
 extension Log {

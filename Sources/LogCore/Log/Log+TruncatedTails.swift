@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// Keeps the records that a truncation is about to remove.
 ///

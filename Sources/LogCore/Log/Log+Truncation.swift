@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// Cutting a log at either end. What a truncation does to the disk it does outside the lock that
 /// reads take; appends wait until it is through.

@@ -24,16 +24,16 @@ package final class Log: Sendable {
     let context: DirectoryContext
     let checkpoints: DirectoryCheckpoints
     /// What cleaning does with the log, has its own lock: nobody waits there for a disk.
-    let cleaning = Mutex(CleaningRecord())
+    let cleaning = Guarded(CleaningRecord())
     /// What the checkpoints said when the directory was opened.
     let plan: OpeningPlan
-    let restructuring = Mutex<Void>(())
-    let epochFile = Mutex<Void>(())
+    let restructuring = Guarded((), rank: .restructuring)
+    let epochFile = Guarded((), rank: .epochFile)
     /// A transaction of the embedded store rests on where the log ends. Set before it looks there.
     let isEndHeld = Atomic(false)
     /// The topic's id. Not in `state`: who asks for it does not wait until the log is open.
-    private let identity: Mutex<TopicID>
-    let state: Mutex<State>
+    private let identity: Guarded<TopicID>
+    let state: Guarded<State>
 
     struct State: Sendable {
         var phase: Phase
@@ -93,11 +93,11 @@ package final class Log: Sendable {
         self.context = context
         self.checkpoints = checkpoints
         self.plan = plan
-        identity = Mutex(topicID)
-        state = Mutex(
+        identity = Guarded(topicID)
+        state = Guarded(
             State(
                 phase: .unopened, contents: nil, configuration: configuration, isClaimed: isClaimed,
-                restoredHighWatermark: plan.highWatermark, directory: directory))
+                restoredHighWatermark: plan.highWatermark, directory: directory), rank: .log)
     }
 
     // MARK: The locks

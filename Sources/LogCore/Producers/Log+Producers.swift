@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// What a log says of one producer.
 package struct KnownProducer: Sendable, Equatable {

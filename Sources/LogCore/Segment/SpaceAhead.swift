@@ -21,14 +21,14 @@ final class SpaceAhead: Sendable {
     private let file: any File
     private let context: DirectoryContext
     /// Held while blocks are reserved. A write to the file would wait as long, in the kernel.
-    private let state = Mutex(State.watching)
-    private let lastStep: Mutex<MonotonicTime>
+    private let state = Guarded(State.watching, rank: .branch)
+    private let lastStep: Guarded<MonotonicTime>
 
     /// For a segment that has just grown by a step.
     init(_ file: any File, _ context: DirectoryContext) {
         self.file = file
         self.context = context
-        lastStep = Mutex(context.world.clock.monotonic())
+        lastStep = Guarded(context.world.clock.monotonic())
     }
 
     /// The blocks of a deleted segment go with its file.

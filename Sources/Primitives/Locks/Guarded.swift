@@ -32,4 +32,7 @@ public struct Guarded<State: ~Copyable>: ~Copyable, Sendable {
         defer { if _slowPath(isChecked) { HeldLocks.didUnlock() } }
         return try mutex.withLock(body)
     }
+
+    /// Whether no thread holds the lock at this moment. The caller must not hold it. For tests.
+    public var isFree: Bool { mutex.withLockIfAvailable { _ in } != nil }
 }

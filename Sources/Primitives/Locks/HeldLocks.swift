@@ -12,19 +12,11 @@ public struct LockUse: Sendable, CustomStringConvertible {
     public var description: String { "the \(rank) lock at \(file):\(line)" }
 }
 
-/// Decides when a thread gets a lock. Only the simulator has one.
-public protocol LockScheduler: AnyObject {
-    /// Returns when the lock is free and the calling thread may take it.
-    func willLock(_ use: LockUse, holding held: [LockUse])
-    /// Called instead of stopping the process.
-    func lockOrderBroken(_ message: String)
-}
-
 /// The `Guarded` locks that one thread holds. Only that thread changes it.
 public final class HeldLocks {
     /// Outermost first.
     public private(set) var locks: [LockUse] = []
-    public var scheduler: (any LockScheduler)?
+    public var scheduler: (any ThreadScheduler)?
 
     #if DEBUG
     private static let checksNewLocks = Atomic(true)
@@ -33,6 +25,10 @@ public final class HeldLocks {
     #endif
 
     @usableFromInline static var isChecked: Bool { checksNewLocks.load(ordering: .relaxed) }
+
+    /// The calling thread's scheduler. Outside debug builds and the simulator this reads one flag.
+    static var scheduler: (any ThreadScheduler)? { isChecked ? current.scheduler : nil }
+    @usableFromInline static var hasScheduler: Bool { scheduler != nil }
 
     /// Checks every lock that is created from now on, also in a release build.
     public static func startChecking() { checksNewLocks.store(true, ordering: .relaxed) }
@@ -55,6 +51,16 @@ public final class HeldLocks {
         let held = HeldLocks()
         unsafe pthread_setspecific(key, Unmanaged.passRetained(held).toOpaque())
         return held
+    }
+
+    /// For tests that play a second thread in the middle of a call: the caller's locks do not count in `body`.
+    public static func asAnotherThread<Result, Failure: Error>(
+        _ body: () throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        let held = current
+        let locks = exchange(&held.locks, with: [])
+        defer { held.locks = locks }
+        return try body()
     }
 
     @usableFromInline static func willLock(

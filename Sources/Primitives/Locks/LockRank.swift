@@ -12,12 +12,10 @@ public enum LockRank: UInt8, Comparable, Sendable {
     case restructuring
     /// Writing one log's `leader-epoch-checkpoint`.
     case epochFile
-    /// The contents of one log.
-    case log
     /// One checkpoint file of a log directory.
     case checkpoint
-    /// One file that is opened on demand.
-    case file
+    /// The contents of one log.
+    case log
     /// Any other state that takes leaf locks while it is locked.
     case branch
     /// No other lock is taken while this one is held.
