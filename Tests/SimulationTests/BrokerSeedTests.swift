@@ -37,7 +37,10 @@ struct BrokerSeedTests {
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
             .anonymousCopies, .ignoredMinimum, .uncleanElection,
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
-            .uncommittedReads, .offsetsOutside:
+            .uncommittedReads, .offsetsOutside,
+            .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
+            .ignoredSuccessor,
+            .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             nil
         case .skippedSync: (changed, 12)
         case .unprovenRecovery: (["CRC", "magic"] + changed, 16)

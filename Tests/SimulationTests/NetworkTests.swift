@@ -205,7 +205,7 @@ private final class Wire: @unchecked Sendable {
     }
 
     /// Lets the client's loop have its turn, and nothing arrive.
-    func flush() { _ = agenda.step(before: agenda.now.adding(milliseconds: 1)) }
+    func flush() { agenda.next(before: agenda.now.adding(milliseconds: 1))?() }
 
     func run(seconds: Int64) { agenda.run(until: agenda.now.adding(milliseconds: seconds * 1000)) }
 }

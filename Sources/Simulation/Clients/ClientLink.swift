@@ -77,6 +77,12 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         return false
     }
 
+    /// Both ends of the connection exist and can reach each other.
+    var isWhole: Bool {
+        if case .open(let connection) = phase { return connection.isWhole }
+        return false
+    }
+
     /// Answers may take long to come in.
     var isSlow: Bool {
         if case .open(let connection) = phase { return connection.hasSlowReader }

@@ -34,6 +34,21 @@ extension DeleteTopicsRequest {
     }
 }
 
+extension AlterPartitionReassignmentsRequest {
+    /// The same replicas for each of some partitions.
+    init(_ name: String, _ partitions: [Int32], replicas: [Int32]) {
+        var topic = ReassignableTopic()
+        topic.name = name
+        topic.partitions = partitions.map { index in
+            var partition = ReassignablePartition()
+            (partition.partitionIndex, partition.replicas) = (index, replicas)
+            return partition
+        }
+        self.init()
+        topics = [topic]
+    }
+}
+
 extension ProduceRequest {
     /// The same records for each of some partitions, to be acknowledged by all replicas.
     init(_ records: Bytes, to name: String, partitions: Range<Int32> = 0..<1) {

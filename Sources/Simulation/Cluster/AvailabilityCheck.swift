@@ -29,17 +29,18 @@ final class AvailabilityCheck: @unchecked Sendable {
 
     private let scene: ClusterScene
     private let topic: ReplicatedTopic
+    private let producer: Int32
     private var probes: [Probe] = []
 
-    /// No other producer of a run has this number.
-    private static let producer: Int32 = 1000
     private static let interval: Int64 = 100
 
     /// Coordinators are checked only if their topic exists by now.
-    init(_ topic: ReplicatedTopic, in scene: ClusterScene) {
-        (self.scene, self.topic) = (scene, topic)
+    ///
+    /// - Parameter producer: no other producer of the run may have this number.
+    init(_ topic: ReplicatedTopic, in scene: ClusterScene, producer: Int32 = 1000) {
+        (self.scene, self.topic, self.producer) = (scene, topic, producer)
         for (index, history) in zip(Int32(0)..., topic.histories) {
-            history.expect(.atMostOnce, of: Self.producer)
+            history.expect(.atMostOnce, of: producer)
             let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(index))
             add(.record(history), to: partition)
         }
@@ -122,7 +123,7 @@ final class AvailabilityCheck: @unchecked Sendable {
         _ probe: Probe, _ history: PartitionHistory, at leader: Int32,
         _ done: @escaping (_ isAcknowledged: Bool) -> Void
     ) {
-        let mark = RecordMark(producer: Self.producer, number: probe.nextNumber)
+        let mark = RecordMark(producer: producer, number: probe.nextNumber)
         let records = RecordBatchBuilder.batch(
             [(nil, mark.encoded(padding: 20))], at: scene.agenda.clock.wall())
         let index = probe.partition.partition.rawValue
@@ -142,7 +143,7 @@ final class AvailabilityCheck: @unchecked Sendable {
         _ probe: Probe, _ group: String, at leader: Int32,
         _ done: @escaping (_ isAcknowledged: Bool) -> Void
     ) {
-        let request = OffsetCommitRequest(Int64(probe.nextNumber), of: topic, for: group)
+        let request = OffsetCommitRequest(Int64(probe.nextNumber), of: topic.name, for: group)
         probe.link.ask(leader, request, version: 8) { result in
             done((try? result.get().topics.first?.partitions.first?.errorCode) == 0)
         }

@@ -1,4 +1,3 @@
-internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -71,7 +70,7 @@ final class ClusterCommitter: @unchecked Sendable {
     private func commit(_ coordinator: Int32) {
         sent += 1
         let offset = sent
-        let request = OffsetCommitRequest(offset, of: link.topic, for: group)
+        let request = OffsetCommitRequest(offset, of: link.topic.name, for: group)
         let era = era
         link.ask(coordinator, request, version: 8) { [weak self] result in
             let answer = try? result.get().topics.first?.partitions.first?.errorCode
@@ -81,10 +80,7 @@ final class ClusterCommitter: @unchecked Sendable {
     }
 
     private func fetch(_ coordinator: Int32) {
-        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-        (topic.name, topic.partitionIndexes) = (link.topic.name, [0])
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics) = (group, [topic])
+        let request = OffsetFetchRequest(of: link.topic.name, for: group)
         let (least, era, term) = (acknowledged, era, term)
         link.ask(coordinator, request, version: 7) { [weak self] result in
             let response = try? result.get()
@@ -99,23 +95,13 @@ final class ClusterCommitter: @unchecked Sendable {
                     (offset >= least || mayKnowLess) && offset <= committer.sent,
                     "\(committer.group) has committed \(offset), acknowledged was \(least), sent "
                         + "\(committer.sent)")
+                // What a coordinator returns is committed, even if the commit's own response was lost.
+                if committer.era == era { committer.acknowledged = max(least, offset) }
             }
         }
     }
 
-    private struct Term: Equatable {
-        let leader: Int32
-        let epoch: LeaderEpoch
-    }
-
-    /// Who coordinates the group, by the newest metadata that any node knows.
-    private var term: Term? {
-        let image = nodes.image
-        let partition = image?.partition(coordinating: group, in: "__consumer_offsets")
-        return partition.flatMap { image?.partition($0) }.map {
-            Term(leader: $0.leader.rawValue, epoch: $0.leaderEpoch)
-        }
-    }
+    private var term: CoordinatorTerm? { nodes.coordinator(of: group) }
 
     /// - Parameter code: nil where there is no answer.
     private func answered(_ code: Int16?, _ succeeded: (ClusterCommitter) -> Void) {
@@ -135,11 +121,21 @@ final class ClusterCommitter: @unchecked Sendable {
 
 extension OffsetCommitRequest {
     /// Commits an offset of the topic's first partition, for a group without members.
-    init(_ offset: Int64, of topic: ReplicatedTopic, for group: String) {
+    init(_ offset: Int64, of topic: String, for group: String) {
         var partition = OffsetCommitRequestPartition()
         partition.committedOffset = offset
         var entry = OffsetCommitRequestTopic()
-        (entry.name, entry.partitions) = (topic.name, [partition])
+        (entry.name, entry.partitions) = (topic, [partition])
+        self.init()
+        (groupId, topics) = (group, [entry])
+    }
+}
+
+extension OffsetFetchRequest {
+    /// Asks for the offset of the topic's first partition.
+    init(of topic: String, for group: String) {
+        var entry = OffsetFetchRequestTopic()
+        (entry.name, entry.partitionIndexes) = (topic, [0])
         self.init()
         (groupId, topics) = (group, [entry])
     }

@@ -50,6 +50,12 @@ final class ClusterLink: LinkOwner, @unchecked Sendable {
         for link in links { link.stop() }
     }
 
+    func isOpen(to node: Int32) -> Bool {
+        links.indices.contains(Int(node) - 1) && links[Int(node) - 1].isOpen
+    }
+
+    func isWhole(to node: SimulatedNode) -> Bool { links[node.id - 1].isWhole }
+
     func linkOpened() {}
     func linkLost() {}
 

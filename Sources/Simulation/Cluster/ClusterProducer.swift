@@ -103,8 +103,9 @@ final class ClusterProducer: @unchecked Sendable {
         request.acks = isIdempotent ? -1 : 1
         request.timeoutMs = [300, 2000, 10_000][random.below(3)]
         let (era, standing) = (history.era, standing)
+        let holders = BatchHolders(among: nodes, leader: link.known[partition]?.leader ?? -1)
         link.askLeader(of: partition, request, version: 12) { [weak self] result in
-            self?.answered(batch, result, era, standing)
+            self?.answered(batch, result, era, standing, holders)
         }
     }
 
@@ -118,12 +119,11 @@ final class ClusterProducer: @unchecked Sendable {
     ///
     /// The leader may not have heard yet that others have left the in-sync set. Then it acknowledges what all of them
     /// have.
-    private func requireMinimum(_ before: PartitionImage?, at offset: Int64) {
+    private func requireMinimum(_ before: PartitionImage?, at offset: Int64, _ found: BatchHolders)
+    {
         guard let before, before.isr.count < link.topic.minimumInSync else { return }
         let able = before.isr + before.eligibleLeaderReplicas
-        // Nor that it was fenced, and nobody leads.
-        let holders = holders(
-            of: offset, as: before.lastKnownEligibleLeaderReplicas.first ?? before.leader)
+        let holders = found.find(at: offset, of: history.name)
         if holders.count >= link.topic.minimumInSync, holders.isSuperset(of: able) { return }
         // Should others have joined, the metadata says so soon.
         link.later(Self.settling...Self.settling) { [weak self] in
@@ -134,21 +134,9 @@ final class ClusterProducer: @unchecked Sendable {
         }
     }
 
-    /// The nodes that have the same batch there as the leader.
-    private func holders(of offset: Int64, as leader: BrokerID) -> Set<BrokerID> {
-        var found: [BrokerID: StoredLog.Batch] = [:]
-        for node in nodes {
-            let log = StoredLog("/data/\(history.name)", on: node.content)
-            found[BrokerID(Int32(node.id))] = log.batches.first { $0.start == offset }
-        }
-        // The leader may have lost its own copy to a power cut while its response was on the way.
-        let original = found[leader] ?? found.min { $0.key < $1.key }?.value
-        return Set(found.filter { $0.value == original }.keys).union([leader])
-    }
-
     private func answered(
         _ sent: ProducerBatch, _ result: Result<ProduceResponse, LinkLost>, _ era: Int,
-        _ standing: PartitionImage?
+        _ standing: PartitionImage?, _ holders: BatchHolders
     ) {
         let answer = try? result.get().responses.first?.partitionResponses.first
         guard isIdempotent else {
@@ -160,7 +148,7 @@ final class ClusterProducer: @unchecked Sendable {
         guard let answer else { return repeatLater() }
         switch ErrorCode(rawValue: answer.errorCode) {
         case .noError:
-            requireMinimum(standing, at: answer.baseOffset)
+            requireMinimum(standing, at: answer.baseOffset, holders)
             history.acknowledge(
                 sent.first, count: sent.count, at: answer.baseOffset, era: era, now: link.loop.now)
             settle()

@@ -11,40 +11,60 @@ final class ClusterScene: ClientScene {
     let nodes: [SimulatedNode]
     let clients: SimulatedNetwork
     let trace: (any LogSink)?
+    /// nil if turns and jobs run whole.
+    let pauses: PausePlan?
+    /// The log directories of each node.
+    let directories: [String]
+    private let overrides: [String]
+    /// Brokers that were added later. Clients do not know them.
+    private var addedBrokers: [SimulatedNode] = []
     private var metadata: MetadataTrace?
     private var metadataOffset = Offset.none
     private var relocations = 0
     /// Called with the newest metadata when a node knows more than any did before.
     var whenMetadataChanges: (MetadataImage) -> Void = { _ in }
 
+    static let clientHost = "client"
+    static let allDirectories = ["/data", "/more"]
+
     /// - Parameters:
     ///   - overrides: settings of all nodes, `key=value`.
+    ///   - isInterleaved: threads may stop at locks and disk calls. Half of such scenes have two log directories.
     ///   - trace: gets a line for each thing that happens, with its time.
     init(
         of count: Int, seed: UInt64, overrides: [String], sabotage: Sabotage = .none,
-        trace: (@Sendable (String) -> Void)? = nil
+        isInterleaved: Bool = false, trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
-        let agenda = Agenda(seed: random.next())
+        let agenda = Agenda(seed: random.next(), isInterleaved: isInterleaved)
         let sink = trace.map { TraceLog(agenda.clock, $0) }
         let fabric = Fabric(agenda: agenda)
         let judge = Judge(clock: agenda.clock, trace: sink)
+        if isInterleaved { HeldLocks.startChecking() }
+        let pauses =
+            isInterleaved
+            ? PausePlan(seed: random.next(), sabotage: sabotage, judge: judge, trace: sink) : nil
+        let directories = Array(Self.allDirectories.prefix(isInterleaved ? 1 + random.below(2) : 1))
+        let overrides = ["log.dirs=" + directories.joined(separator: ",")] + overrides
+        (self.pauses, self.directories, self.overrides) = (pauses, directories, overrides)
         var nodes: [SimulatedNode] = []
         for id in 1...count {
             nodes.append(
                 try SimulatedNode(
-                    id, of: count, overrides: overrides, sabotage: sabotage, fabric: fabric,
+                    id, voters: (1...count).map { "node-\($0)" }, overrides: overrides,
+                    sabotage: sabotage, pauses: pauses, fabric: fabric,
                     judge: judge, seed: random.next(), trace: sink))
         }
         (self.agenda, self.fabric, self.judge, self.trace) = (agenda, fabric, judge, sink)
         self.nodes = nodes
         metadata = sink.map { MetadataTrace($0) }
         clients = SimulatedNetwork(
-            fabric: fabric, host: "client", lifetime: Lifetime(), loops: 1, seed: random.next())
+            fabric: fabric, host: Self.clientHost, lifetime: Lifetime(), loops: 1,
+            seed: random.next())
     }
 
     deinit {
-        for node in nodes { node.kill() }
+        for node in nodes + addedBrokers { node.kill() }
         clients.die(isSilent: true)
         agenda.abandon()
         fabric.abandon()
@@ -56,6 +76,16 @@ final class ClusterScene: ClientScene {
         metadataOffset = image.provenance.offset
         metadata?.note(image)
         whenMetadataChanges(image)
+    }
+
+    /// A machine with an empty disk for a node that is a broker only. It is down.
+    func addBroker(_ id: Int, host: String) throws(Violation) -> SimulatedNode {
+        let node = try SimulatedNode(
+            id, voters: nodes.map(\.host), brokerHost: host, overrides: overrides,
+            sabotage: pauses?.sabotage ?? .none, pauses: pauses, fabric: fabric, judge: judge,
+            seed: UInt64(agenda.choose(below: .max)), trace: trace)
+        addedBrokers.append(node)
+        return node
     }
 
     /// Gives every node that is down a new address, and the new addresses in `controller.quorum.voters`.

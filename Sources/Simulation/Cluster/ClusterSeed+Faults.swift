@@ -63,14 +63,10 @@ extension ClusterSeed {
     /// Asks once for other replicas of a partition.
     func reassign(_ partition: Int, to replicas: [Int32]) {
         committedBatches.noteReassignment(of: partition, to: replicas)
-        var wanted = AlterPartitionReassignmentsRequest.ReassignablePartition()
-        (wanted.partitionIndex, wanted.replicas) = (Int32(partition), replicas)
-        var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
-        (entry.name, entry.partitions) = (topic.name, [wanted])
-        var request = AlterPartitionReassignmentsRequest()
-        request.topics = [entry]
+        let request = AlterPartitionReassignmentsRequest(
+            topic.name, [Int32(partition)], replicas: replicas)
         scene.trace?(.info, "\(topic.name)-\(partition) is to have the replicas \(replicas)")
-        scene.onLoop { [asker, request] in asker.askAnyone(request, version: 0) { _ in } }
+        scene.onLoop { [asker] in asker.askAnyone(request, version: 0) { _ in } }
     }
 
     /// Nothing gets from a node to others, or back, or both, for a while.

@@ -45,7 +45,8 @@ extension ClusterSeed {
         var logs = [KeptLog(PassingTopic.name, 0) { [passing] _ in passing.powerLost() }]
         for index in 0..<Self.offsetsPartitions {
             logs.append(
-                KeptLog("__consumer_offsets", index) { [committers] _ in
+                KeptLog("__consumer_offsets", index) { [committers, sideLoad] _ in
+                    for client in sideLoad?.clients ?? [] { client.offsetsLost() }
                     for committer in committers { committer.powerLost() }
                 })
         }
@@ -58,7 +59,7 @@ extension ClusterSeed {
     private func ends(of log: KeptLog, on nodes: [SimulatedNode]) -> [BrokerID: Int] {
         var ends: [BrokerID: Int] = [:]
         for node in nodes {
-            let stored = StoredLog("/data/\(log.partition)", on: node.content)
+            let stored = StoredLog(of: "\(log.partition)", on: node.content)
             ends[BrokerID(Int32(node.id))] = stored.end
         }
         return ends

@@ -9,6 +9,8 @@ internal import Synchronization
 /// again, and everyone has to get on; one `ClusterIncident` happens; the clients end,
 /// and an audit compares what there is with what was
 /// promised, and the replicas with each other. The first thing that is illegal ends the run.
+///
+/// An interleaved run also has a `SideLoad`, and the phases in `ClusterSeed+Races.swift`.
 package final class ClusterSeed: NodesSeed {
     let scene: ClusterScene
     let topic: ReplicatedTopic
@@ -17,6 +19,8 @@ package final class ClusterSeed: NodesSeed {
     let committers: [ClusterCommitter]
     let passing: PassingTopic
     let asker: ClusterLink
+    /// nil unless threads are interleaved.
+    let sideLoad: SideLoad?
     let plan: FaultPlan<ClusterFault>
     var random: SeededRandom
     /// No more faults.
@@ -40,11 +44,13 @@ package final class ClusterSeed: NodesSeed {
 
     /// - Parameters:
     ///   - incident: in place of the one that the seed chooses.
+    ///   - isInterleaved: threads may stop at locks and disk calls. A sabotage that is a race implies it.
     ///   - trace: gets a line for each thing that happens, with its time.
     package init(
         seed: UInt64, sabotage: Sabotage = .none, incident: ClusterIncident? = nil,
-        trace: (@Sendable (String) -> Void)? = nil
+        isInterleaved: Bool = false, trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
+        let isInterleaved = isInterleaved || sabotage.isRace
         incidentRandom = SeededRandom(seed: ~seed)
         let drawn = ClusterIncident.allCases[incidentRandom.below(ClusterIncident.allCases.count)]
         self.incident = incident ?? drawn
@@ -61,7 +67,8 @@ package final class ClusterSeed: NodesSeed {
                 "broker.heartbeat.interval.ms=\(session / 4)",
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
                 "default.replication.factor=\(Self.nodeCount)", "min.insync.replicas=2",
-            ] + retention, sabotage: sabotage, trace: trace)
+            ] + retention + (isInterleaved ? SideLoad.settings : []), sabotage: sabotage,
+            isInterleaved: isInterleaved, trace: trace)
         let topic = ReplicatedTopic(
             "topic", partitions: 1 + random.below(4), isFlushed: random.chance(3),
             judge: scene.judge)
@@ -90,6 +97,8 @@ package final class ClusterSeed: NodesSeed {
         plan = FaultPlan(
             pace: [50...1000, 500...5000, 3000...12_000][random.below(3)],
             duration: Int64(10_000 + random.below(30_000)), &random)
+        sideLoad =
+            isInterleaved ? SideLoad(beside: topic.name, in: scene, seed: random.next()) : nil
         self.random = random
         committedBatches = CommittedBatchCheck(topic, in: scene)
         victim = scene.nodes[incidentRandom.below(Self.nodeCount)]
@@ -102,9 +111,12 @@ package final class ClusterSeed: NodesSeed {
         scene.whenMetadataChanges = { [unowned self] in excuseLosses($0) }
         try begin()
         scheduleMachineEvents()
+        if let sideLoad { beginRaces(sideLoad) }
         try suffer()
+        if let sideLoad { try endRaces(sideLoad) }
         try heal()
         try undergoIncident()
+        if sideLoad?.random.chance(4) == true { try replaceBroker() }
         try audit()
         try stopAll()
         return BrokerSeed.Outcome(
@@ -119,6 +131,7 @@ package final class ClusterSeed: NodesSeed {
         for consumer in consumers { consumer.stop() }
         for committer in committers { committer.stop() }
         passing.stop()
+        sideLoad?.stop()
     }
 
     // MARK: Phases
@@ -133,6 +146,7 @@ package final class ClusterSeed: NodesSeed {
         try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
         scene.onLoop { [asker] in asker.start() }
         try makeTopic()
+        if sideLoad != nil { for request in SideLoad.topics { try create(request) } }
         for node in scene.nodes {
             let reference = SeedReference(self)
             node.whenGivenUp = { [weak node] in
@@ -157,6 +171,10 @@ package final class ClusterSeed: NodesSeed {
                 ("acknowledge.after.flush", "\(topic.isFlushed)"),
                 ("internal.segment.bytes", "\([2000, 20_000, 1 << 20][random.below(3)])"),
             ])
+        try create(request)
+    }
+
+    private func create(_ request: CreateTopicsRequest) throws(Violation) {
         let limit = scene.agenda.now.adding(milliseconds: Self.healing)
         while scene.agenda.now < limit {
             let code = Mutex<Int16?>(nil)
@@ -200,7 +218,7 @@ package final class ClusterSeed: NodesSeed {
     }
 
     /// Until the partition has a replica on every node.
-    private func restoreReplicas(of partition: Int) throws(Violation) {
+    func restoreReplicas(of partition: Int) throws(Violation) {
         let asked = TopicPartition(
             topic: topic.name, partition: PartitionIndex(Int32(partition)))
         try scene.eventually(within: Self.healing) {
@@ -248,6 +266,7 @@ package final class ClusterSeed: NodesSeed {
                     .allSatisfy(>)
         }
         passing.stop()
+        try sideLoad?.finish(within: patience)
         for partition in topic.histories.indices { try restoreReplicas(of: partition) }
         try waitForReplicas()
         for producer in producers { producer.finish() }
@@ -278,7 +297,7 @@ package final class ClusterSeed: NodesSeed {
         try scene.eventually(within: Self.healing) {
             let logs = topic.histories.indices.map { ("\(topic.name)-\($0)", replicas(of: $0)) }
             for (log, nodes) in logs + [("__cluster_metadata-0", scene.nodes)] {
-                let check = ReplicaCheck(directory: "/data/\(log)")
+                let check = ReplicaCheck(log: log)
                 if let difference = check.difference(among: nodes) { return difference }
             }
             return nil

@@ -36,9 +36,8 @@ final class CommittedBatchCheck: @unchecked Sendable {
     /// Call this before a node is restored, and before any fault that comes with the restore.
     func noteRestore(of node: Int, from backup: DiskState, among nodes: [SimulatedNode]) {
         revived[node] = topic.histories.map { history in
-            let directory = "/data/\(history.name)"
-            let present = nodes.flatMap { StoredLog(directory, on: $0.content).batches }
-            return Set(StoredLog(directory, on: backup).batches).subtracting(present)
+            let present = nodes.flatMap { StoredLog(of: history.name, on: $0.content).batches }
+            return Set(StoredLog(of: history.name, on: backup).batches).subtracting(present)
         }
     }
 
@@ -61,7 +60,10 @@ final class CommittedBatchCheck: @unchecked Sendable {
             })
         else { return }
         let name = topic.histories[index].name
-        let directory = "/data/\(name)"
+        let components = DiskState.components(discard.path)
+        // A copy for a move to another log directory is not the replica yet.
+        if components[1].hasSuffix("-future") { return }
+        let directory = "/\(components[0])/\(name)"
         if discard.path == directory, unassigned[index].contains(node) { return }
 
         let affected =

@@ -9,18 +9,22 @@ struct NodeSettings {
     private let words: [String]
 
     /// - Parameters:
-    ///   - hosts: of all nodes, which are numbered from 1 on.
+    ///   - hosts: of all voters, which are numbered from 1 on.
+    ///   - brokerHost: of a node that is a broker only.
     ///   - overrides: settings, `key=value`.
-    init(_ id: Int, hosts: [String], overrides: [String]) {
-        let host = hosts[id - 1]
+    init(_ id: Int, hosts: [String], brokerHost: String? = nil, overrides: [String]) {
+        let host = brokerHost ?? hosts[id - 1]
+        let roles =
+            brokerHost == nil
+            ? ["listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093"]
+            : ["listeners=PLAINTEXT://\(host):9092", "process.roles=broker"]
         let voters = zip(1..., hosts).map { "\($0)@\($1):9093" }.joined(separator: ",")
         let settings =
             [
-                "node.id=\(id)", "log.dirs=/data",
-                "listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093",
+                "node.id=\(id)",
                 "controller.listener.names=CONTROLLER", "controller.quorum.voters=\(voters)",
                 "auto.create.topics.enable=false", "log.retention.ms=-1",
-            ] + overrides
+            ] + roles + overrides
         (self.id, self.host) = (id, host)
         words = settings.flatMap { ["--override", $0] }
     }

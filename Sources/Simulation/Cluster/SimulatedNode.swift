@@ -24,6 +24,7 @@ final class SimulatedNode: @unchecked Sendable {
         /// Something was wrong with its disk: it may fail, give up, and end uncleanly.
         let hadTrouble = Flag()
         let hadFailedDisk = Flag()
+        let hadSlowDisk = Flag()
 
         init(
             disk: SimulatedDisk, lifetime: Lifetime, background: SimulatedBackground,
@@ -55,7 +56,10 @@ final class SimulatedNode: @unchecked Sendable {
     private let seed: UInt64
     private let trace: (any LogSink)?
     private var state: State
-    private var runs: UInt64 = 0
+    private let pauses: PausePlan?
+    /// How often it was started.
+    private(set) var runs: UInt64 = 0
+    private(set) var powerLossCount = 0
     /// When its last pause ended, or will.
     private var pauseEnd = MonotonicTime(nanoseconds: 0)
 
@@ -71,6 +75,8 @@ final class SimulatedNode: @unchecked Sendable {
     private var capacity: Int?
     /// Milliseconds that a sync takes; nil for as long as on others.
     private var slowSyncs: ClosedRange<Int64>?
+    /// One read of a segment in so many fails.
+    private var failingReads: Int?
     private var isDiskFailed = false
     private var isDiskHanging = false
     /// Called when its process says that it cannot go on.
@@ -96,27 +102,31 @@ final class SimulatedNode: @unchecked Sendable {
     /// A node whose disk belongs to the cluster, and has nothing else.
     ///
     /// - Parameters:
-    ///   - count: nodes of the cluster, numbered from 1 on.
+    ///   - hosts: of the voters, which are numbered from 1 on.
+    ///   - brokerHost: makes it a broker only, with an empty disk.
     ///   - overrides: settings, `key=value`.
+    ///   - pauses: nil if turns and jobs run whole.
     init(
-        _ id: Int, of count: Int, overrides: [String], sabotage: Sabotage, fabric: Fabric,
-        judge: Judge, seed: UInt64, trace: (any LogSink)?
+        _ id: Int, voters hosts: [String], brokerHost: String? = nil, overrides: [String],
+        sabotage: Sabotage, pauses: PausePlan?, fabric: Fabric, judge: Judge, seed: UInt64,
+        trace: (any LogSink)?
     ) throws(Violation) {
         self.id = id
-        let hosts = (1...count).map { "node-\($0)" }
-        host = hosts[id - 1]
+        let host = brokerHost ?? hosts[id - 1]
+        self.host = host
+        self.pauses = pauses
         self.overrides = overrides
         self.fabric = fabric
         self.judge = judge
         self.sabotage = sabotage
         self.seed = seed &+ UInt64(id) << 32
         clock = NodeClock(fabric.agenda.clock)
-        self.trace = trace.map { NodeLog(name: "node-\(id)", log: $0) }
-        let settings = NodeSettings(id, hosts: hosts, overrides: overrides)
+        self.trace = trace.map { NodeLog(name: host, log: $0) }
+        let settings = NodeSettings(id, hosts: hosts, brokerHost: brokerHost, overrides: overrides)
         configuration = try settings.configuration()
         let disk = SimulatedDisk(clock: fabric.agenda.clock)
         let world = SimulatedWorld(disk: disk, clock: fabric.agenda.clock, seed: self.seed).world
-        try settings.format(world)
+        if brokerHost == nil { try settings.format(world) }
         state = .down(disk.state.after(.processDeath))
     }
 
@@ -153,7 +163,8 @@ final class SimulatedNode: @unchecked Sendable {
         let run = makeRun(content)
         let world = World(
             clock: clock, random: SeededRandomSource(seed: seed &* 31 &+ runs),
-            files: run.disk, background: run.background, log: trace ?? SilentLog())
+            files: run.disk, background: run.background,
+            log: OfflineWatch(log: trace ?? SilentLog(), wentOffline: run.hadFailedDisk))
         let outcome = Outcome()
         let network = sabotage.wrapped(run.network, node: Int32(id))
         let giveUp: @Sendable () -> Void = { [weak self, agenda] in
@@ -177,14 +188,17 @@ final class SimulatedNode: @unchecked Sendable {
     }
 
     private func makeRun(_ content: DiskState) -> Run {
+        let interleaving = pauses.map { Interleaving(host, plan: $0, agenda: agenda) }
+        let costs: WorkCosts = interleaving == nil ? .machine : .interleaved
         let disk = SimulatedDisk(
-            content, seed: seed &+ runs, clock: agenda.clock, costs: .machine, trace: nil)
+            content, seed: seed &+ runs, clock: agenda.clock, costs: costs,
+            willCall: { interleaving?.willCallDisk() })
         disk.observeDiscards(whenDiscarding)
-        let lifetime = Lifetime()
+        let lifetime = Lifetime(interleavedBy: interleaving)
         let background = SimulatedBackground(agenda: agenda, lifetime: lifetime)
         let network = SimulatedNetwork(
             fabric: fabric, host: host, lifetime: lifetime, loops: 2, seed: seed &+ runs,
-            costs: .machine, isSettled: { background.isIdle })
+            costs: costs, isSettled: { background.isIdle })
         let run = Run(disk: disk, lifetime: lifetime, background: background, network: network)
         trouble(run)
         return run
@@ -241,6 +255,7 @@ final class SimulatedNode: @unchecked Sendable {
         case .starting(let run, let thread), .stopping(let run, let thread):
             end(run, thread, survival)
         }
+        powerLossCount += 1
         fabric.setDark(host, true)
         trace?(.info, "loses its power: \(survival)")
     }
@@ -278,10 +293,13 @@ final class SimulatedNode: @unchecked Sendable {
         _ run: Run, _ thread: SimulatedThread?, _ survival: Survival = .processDeath
     ) {
         lastImage = image
-        run.network.die(isSilent: survival != .processDeath)
         state = .down(run.disk.state.after(survival))
         // Whatever still runs of it finds no disk.
         run.disk.release()
+        run.lifetime.end()
+        // First, because a sleeping turn may be in the middle of using a connection.
+        run.lifetime.interleaving?.finish()
+        run.network.die(isSilent: survival != .processDeath)
         run.background.finish()
         thread?.finish()
     }
@@ -303,6 +321,13 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "has a failed disk")
     }
 
+    /// One read of a segment in so many fails until `repair`, also after a restart; nil for none.
+    func failReads(oneIn: Int?) {
+        failingReads = oneIn
+        if let run { trouble(run) }
+        trace?(.info, oneIn.map { "fails one read in \($0)" } ?? "reads again")
+    }
+
     /// Every thread that calls its disk stalls until `repair`, also after a restart. See `DiskHang`.
     func hangDisk() {
         isDiskHanging = true
@@ -313,13 +338,22 @@ final class SimulatedNode: @unchecked Sendable {
     /// Nothing is wrong with its disk and its clock any more.
     func repair() {
         if isDiskHanging { pauseEnd = max(pauseEnd, agenda.now) }
-        (isDiskFailed, isDiskHanging) = (false, false)
+        (isDiskFailed, isDiskHanging, failingReads) = (false, false, nil)
         trouble(spare: nil, slowSyncs: nil)
         clock.set(skewMilliseconds: 0)
     }
 
     /// Its process has met a failed disk. As in Kafka, only a new process uses that disk again.
     var needsRestart: Bool { run?.hadFailedDisk.isSet ?? false }
+
+    /// Its process has met a disk that was full, slow or broken.
+    var hadDiskTrouble: Bool { run.map { $0.hadTrouble.isSet || $0.hadSlowDisk.isSet } ?? false }
+
+    /// Allows its process to give up, and calls `body` when it does.
+    func expectToGiveUp(_ body: @escaping @Sendable () -> Void) {
+        run?.hadTrouble.set()
+        whenGivenUp = body
+    }
 
     /// What it says the time to be jumps.
     func setClock(aheadBy milliseconds: Int64) { clock.set(skewMilliseconds: milliseconds) }
@@ -335,11 +369,15 @@ final class SimulatedNode: @unchecked Sendable {
         run.disk.faults.capacity = capacity
         run.disk.faults.slowSyncs = slowSyncs
         run.disk.faults.isFailed = isDiskFailed
+        run.disk.faults.failingSegmentReads = failingReads
+        if slowSyncs != nil { run.hadSlowDisk.set() }
         if isDiskFailed { run.hadFailedDisk.set() }
         let hang = run.lifetime.diskHang
         run.disk.faults.hang = isDiskHanging ? hang : nil
         if isDiskHanging { hang.begin() } else { hang.end(on: agenda) }
-        if capacity != nil || isDiskFailed || isDiskHanging { run.hadTrouble.set() }
+        if capacity != nil || failingReads != nil || isDiskFailed || isDiskHanging {
+            run.hadTrouble.set()
+        }
     }
 
     /// The process does nothing for so many milliseconds.
@@ -362,22 +400,4 @@ final class SimulatedNode: @unchecked Sendable {
         pauseEnd = time
         run?.lifetime.pause(until: time)
     }
-}
-
-extension [SimulatedNode] {
-    /// The newest that any of them knows of the cluster.
-    var image: MetadataImage? {
-        self.max { $0.metadataOffset < $1.metadataOffset }?.image
-    }
-
-    /// Whether all of them know the same.
-    var agree: Bool { allSatisfy { $0.metadataOffset == first?.metadataOffset } }
-}
-
-/// Says of each line which node wrote it.
-private struct NodeLog: LogSink {
-    let name: String
-    let log: any LogSink
-    var minimum: LogLevel { log.minimum }
-    func write(_ level: LogLevel, _ line: String) { log.write(level, "\(name) \(line)") }
 }

@@ -11,14 +11,26 @@ struct StoredLog {
         var text: String { "offsets \(start) to \(end - 1) of epoch \(epoch)" }
     }
 
+    /// The log's own.
+    let directory: String
     /// All segments, one after the other.
     let content: [UInt8]
 
     /// - Parameter directory: the log's own.
     init(_ directory: String, on disk: DiskState) {
+        self.directory = directory
         let prefix = directory + "/"
         content = disk.paths.filter { $0.hasSuffix(".log") && $0.hasPrefix(prefix) }
             .flatMap { disk.content($0) ?? [] }
+    }
+
+    /// From whichever log directory has it. While a move ends, both do, and the longer one counts.
+    init(of log: String, on disk: DiskState) {
+        let (first, second) = (ClusterScene.allDirectories[0], ClusterScene.allDirectories[1])
+        self.init("\(first)/\(log)", on: disk)
+        guard disk.node("\(second)/\(log)") != nil else { return }
+        let other = StoredLog("\(second)/\(log)", on: disk)
+        if other.content.count >= content.count { self = other }
     }
 
     /// Up to the first that is damaged or does not follow on the one before it: there recovery cuts.

@@ -23,6 +23,8 @@ package struct DiskFaults: Sendable {
     var hang: DiskHang?
     /// One read in so many fails.
     package var failingReads: Int?
+    /// The same, of segments other than those of the metadata log.
+    var failingSegmentReads: Int?
     /// One write in so many fails, some of it done.
     package var failingWrites: Int?
     /// One sync in so many fails. It is as with Linux: what was to be written counts as written.

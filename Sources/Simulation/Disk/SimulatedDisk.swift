@@ -29,6 +29,7 @@ package final class SimulatedDisk: FileSystem {
     static let fileSizeLimit = 64 << 20
 
     private let core: Mutex<Core>
+    private let willCall: (@Sendable () -> Void)?
 
     /// - Parameters:
     ///   - seed: of the faults that come by chance.
@@ -36,11 +37,13 @@ package final class SimulatedDisk: FileSystem {
     ///   - trace: gets a line for each change.
     ///   - observe: called before each change, with what a cut there would leave behind. It must
     ///     not touch the disk.
+    ///   - willCall: called before each call, outside the disk's lock. It may let other threads run.
     package init(
         _ state: DiskState = DiskState(), seed: UInt64 = 1, defects: DiskDefects = [],
         clock: SimulatedClock? = nil, costs: WorkCosts = .none, trace: (any LogSink)? = nil,
-        observe: (@Sendable (DiskState) -> Void)? = nil
+        observe: (@Sendable (DiskState) -> Void)? = nil, willCall: (@Sendable () -> Void)? = nil
     ) {
+        self.willCall = willCall
         core = Mutex(
             Core(
                 state: state, random: SeededRandom(seed: seed), defects: defects, clock: clock,
@@ -115,7 +118,8 @@ package final class SimulatedDisk: FileSystem {
     private func call<Result: Sendable>(
         _ body: (inout Core) throws(Refusal) -> Result
     ) throws(Refusal) -> Result {
-        try LargeAllocations.uncounted { () throws(Refusal) in
+        willCall?()
+        return try LargeAllocations.uncounted { () throws(Refusal) in
             try core.withLock { (core) throws(Refusal) in
                 if core.isOff || core.faults.isFailed { throw Refusal(code: EIO) }
                 core.faults.hang?.noteCall()

@@ -41,6 +41,11 @@ final class SimulatedFile: File {
             (core) throws(Refusal) in
             guard position >= 0 else { throw Refusal(code: EINVAL) }
             if core.failsBySeed(core.faults.failingReads) { throw Refusal(code: EIO) }
+            if let oneIn = core.faults.failingSegmentReads, path.hasSuffix(".log"),
+                !path.contains("/__cluster_metadata"), core.random.chance(oneIn)
+            {
+                throw Refusal(code: EIO)
+            }
             return core.state.visibleContent(ofFile: id)
         }
         return unsafe content.read(into: buffer, at: position)

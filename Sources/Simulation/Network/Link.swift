@@ -12,6 +12,8 @@ final class Link: @unchecked Sendable {
     let server: SimulatedConnection
     let hasSlowReader: Bool
     private(set) var isSevered = false
+    /// What waits on the way to the client, in order; nil unless responses are held back.
+    private var held: [Agenda.Job]?
 
     private static let ordinaryWindow = 64 << 10
     private static let smallWindow = 700
@@ -56,6 +58,13 @@ final class Link: @unchecked Sendable {
         }
     }
 
+    var isHolding: Bool { held != nil }
+
+    /// Nothing reaches the client until `releaseResponses`.
+    func holdResponses() { held = held ?? [] }
+
+    func releaseResponses() { for job in held.take() ?? [] { pass(to: client, job) } }
+
     /// Carries a piece from `sender` to its peer.
     func carry(_ piece: Bytes, from sender: SimulatedConnection) {
         let receiver = peer(of: sender)
@@ -95,6 +104,7 @@ final class Link: @unchecked Sendable {
 
     /// Runs `job`, which reaches `receiver`, as soon as the way there is open.
     private func pass(to receiver: SimulatedConnection, _ job: @escaping Agenda.Job) {
+        if receiver === client, held?.append(job) != nil { return }
         fabric.pass(from: peer(of: receiver).ownHost, to: receiver.ownHost) { [self] in
             if !isSevered { job() }
         }

@@ -101,6 +101,26 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// The offsets of a transaction count at once.
     case offsetsOutside
 
+    // Races that the server once had, see `isRace`. It asks for them with `isSabotaged`.
+    /// A follower's session reads twice, and goes quiet on a partition that became led in between.
+    case quietPartition
+    /// The response to an AlterPartition that the metadata has overtaken ends the next proposal.
+    case lateProposalResponse
+    /// DeleteRecords succeeds when the leader changes before the replicas have deleted.
+    case deletionAcrossLeaders
+    /// A waiting fetch of several partitions does not notice that one has another leader.
+    case fetchAtFormerLeader
+    /// A process goes on after another one has registered with its id.
+    case ignoredSuccessor
+    /// A follower's read that fails drops the proposal to let it join.
+    case droppedProposal
+    /// A coordinator learns of a new topic after its requests do.
+    case lateTopicForShard
+    /// The controller acknowledges a decision whose append has ended its leadership.
+    case decisionAfterLeadership
+    /// A coordinator whose partition could not be read never tries again.
+    case unreadCoordinator
+
     // Work, see `isOfWork`
     /// All background jobs share two threads.
     case sharedThreads
@@ -123,6 +143,17 @@ package enum Sabotage: String, CaseIterable, Sendable {
         case .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
             .anonymousCopies, .ignoredMinimum, .uncleanElection:
+            true
+        default: false
+        }
+    }
+
+    /// An interleaved `ClusterSeed` finds it.
+    package var isRace: Bool {
+        switch self {
+        case .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
+            .ignoredSuccessor,
+            .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             true
         default: false
         }

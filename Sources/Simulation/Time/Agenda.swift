@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// What is to happen, by virtual time.
 ///
-/// One thread runs it: `step` takes out what comes first, moves the clock to its time, and runs it.
+/// One thread at a time runs it: it takes out what comes first, moves the clock to its time, and runs it.
 /// What has one time happens in the order of its scheduling; who wants it otherwise adds a delay of
 /// the seed's choice. Time that nothing happens in costs nothing. What a thread does takes time, but
 /// only its own (`SimulatedClock.onOwnTime`): others go on meanwhile.
@@ -22,9 +22,14 @@ package final class Agenda: Sendable {
     }
     private let state: Mutex<State>
     package let clock: SimulatedClock
+    /// Runs the jobs if threads are interleaved.
+    let relay: Relay?
 
-    package init(seed: UInt64, clock: SimulatedClock = SimulatedClock()) {
+    package init(
+        seed: UInt64, clock: SimulatedClock = SimulatedClock(), isInterleaved: Bool = false
+    ) {
         self.clock = clock
+        relay = isInterleaved ? Relay() : nil
         state = Mutex(State(random: SeededRandom(seed: seed)))
     }
 
@@ -61,7 +66,7 @@ package final class Agenda: Sendable {
 
     @discardableResult
     package func after(microseconds: Int64, _ job: @escaping Job) -> TimerToken {
-        at(MonotonicTime(nanoseconds: now.nanoseconds + microseconds * 1000), job)
+        at(now.adding(microseconds: microseconds), job)
     }
 
     @discardableResult
@@ -80,12 +85,13 @@ package final class Agenda: Sendable {
             return state.jobs
         }
         withExtendedLifetime(forgotten) {}
+        relay?.close()
     }
 
     // MARK: Running
 
-    /// Lets the next thing happen, unless that is after `limit`. Returns whether something did.
-    package func step(before limit: MonotonicTime) -> Bool {
+    /// Takes out the next job and moves the clock to its time, unless that is after `limit`.
+    package func next(before limit: MonotonicTime) -> Job? {
         let due = state.withLock { state -> (MonotonicTime, Job)? in
             guard let time = state.jobs.nextDeadline(), time <= limit,
                 let job = state.jobs.popDue(at: time)
@@ -94,25 +100,28 @@ package final class Agenda: Sendable {
             state.mix(UInt64(bitPattern: time.nanoseconds))
             return (time, job)
         }
-        guard let (time, job) = due else { return false }
+        guard let (time, job) = due else { return nil }
         clock.advance(to: time)
-        job()
-        return true
+        return job
     }
 
     /// Lets happen what does until `isDone`, or until `limit`, where the clock then stands. Returns
     /// whether it is done.
     ///
-    /// May be called by something that happens: what it waits for then happens inside of it.
+    /// May be called by something that happens: what it waits for then happens inside of it. That is not
+    /// possible if threads are interleaved.
     @discardableResult
     package func run(until limit: MonotonicTime, or isDone: () -> Bool = { false }) -> Bool {
-        while !isDone() {
-            if !step(before: limit) {
-                clock.advance(to: limit)
-                return isDone()
-            }
+        var result = true
+        func nextJob() -> Job? {
+            if isDone() { return nil }
+            if let job = next(before: limit) { return job }
+            clock.advance(to: limit)
+            result = isDone()
+            return nil
         }
-        return true
+        if let relay { relay.drive(nextJob) } else { while let job = nextJob() { job() } }
+        return result
     }
 }
 
@@ -121,37 +130,4 @@ extension Agenda.State {
         fingerprint = (fingerprint ^ word) &* 0x0000_0100_0000_01b3
         fingerprint ^= fingerprint >> 29
     }
-}
-
-/// One run of a process, from its start to its end: what it left on the agenda does nothing after.
-package final class Lifetime: Sendable {
-    private let isEnded = Atomic<Bool>(false)
-    /// Nanoseconds of the monotonic clock.
-    private let resumption = Atomic<Int64>(0)
-    private let hasPower: @Sendable () -> Bool
-    let diskHang = DiskHang()
-
-    /// - Parameter hasPower: false from the moment on at which the machine goes dark.
-    package init(hasPower: @escaping @Sendable () -> Bool = { true }) { self.hasPower = hasPower }
-
-    package func end() {
-        isEnded.store(true, ordering: .relaxed)
-        diskHang.abandon()
-    }
-
-    /// The process does nothing until then. Its machine takes what is sent to it.
-    package func pause(until time: MonotonicTime) {
-        resumption.store(time.nanoseconds, ordering: .relaxed)
-    }
-
-    /// When the process goes on; nil where it runs.
-    func resumption(at now: MonotonicTime) -> MonotonicTime? {
-        let time = MonotonicTime(nanoseconds: resumption.load(ordering: .relaxed))
-        return time > now && !isOver ? time : nil
-    }
-
-    /// The process is gone, whether or not its machine has power.
-    package var hasEnded: Bool { isEnded.load(ordering: .relaxed) }
-
-    package var isOver: Bool { isEnded.load(ordering: .relaxed) || !hasPower() }
 }

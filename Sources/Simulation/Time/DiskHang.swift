@@ -3,11 +3,11 @@
 /// States: *clear*; *hanging*, with the threads that wait. Inputs: `begin`, `end`, and `noteCall` from the
 /// disk.
 ///
-/// A simulated thread cannot stop inside a call, because it may hold a lock that the next thread needs. So it
-/// stops before or after the call:
+/// Unless threads are interleaved, a thread cannot stop inside a call, because it may hold a lock that the next thread
+/// needs. So it stops before or after the call:
 /// - A job on a lane that works on the disk takes its thread and does not begin. Measure a hang from the
 ///   submission of a job, not from its first line.
-/// - Any other thread that calls the disk finishes its turn and then stalls. This includes event loops.
+/// - Any other thread that calls the disk stalls when its turn ends or it next sleeps. This includes event loops.
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
 final class DiskHang: @unchecked Sendable {

@@ -4,7 +4,7 @@ package import ApusPrimitives
 ///
 /// A job begins at a moment of the seed's choice, once its lane has a free thread, and keeps that
 /// thread for as long as its work takes. What it tells others they hear when it has got there. Jobs
-/// that clean logs go on bit by bit, as they pause; all others run whole.
+/// that clean logs go on bit by bit, as they pause; all others run whole, unless threads are interleaved.
 ///
 /// Without power they run all the same, and every call to the disk fails: somebody may wait for a
 /// job's end.
@@ -32,7 +32,7 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
     private static let busyPercent = 3
     /// Milliseconds for which a job keeps its thread at most. A job that runs whole is charged for a slow
     /// disk from start to end, so a large write would otherwise outlast the fault by minutes.
-    private static let longestJob: Int64 = 20_000
+    static let longestJob: Int64 = 20_000
 
     package init(
         agenda: Agenda, lifetime: Lifetime, limit: Int = 1000, sharedThreads: Int? = nil
@@ -77,7 +77,12 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
             agenda.at(time) { [self] in run(job, lane) }
             return
         }
-        let end = agenda.clock.onOwnTime { if !lifetime.hasEnded { job() } }
+        let end = lifetime.perform(on: agenda.clock) {
+            if !lifetime.hasEnded { job() }
+        } ifItSleeps: { [self] in
+            ended(lane)
+        }
+        guard let end else { return }
         if lifetime.diskHang.takeStall() { return lifetime.diskHang.wait { [self] in ended(lane) } }
         agenda.at(min(end, agenda.now.adding(milliseconds: Self.longestJob))) { [self] in
             ended(lane)

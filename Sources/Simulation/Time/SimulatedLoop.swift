@@ -8,7 +8,7 @@ internal import Synchronization
 /// are there when it begins, the timers that are due then, and the jobs that these have added. It
 /// takes time by what is done in it (`WorkCosts`), and all that comes meanwhile waits for the next
 /// one. After a turn that called a hanging disk the loop is *stalled* until the hang ends.
-/// A process that has ended runs nothing more.
+/// A turn may sleep in the middle (`Interleaving`). A process that has ended runs nothing more.
 ///
 /// The moments at which turns begin, and how late timers fire, are the seed's choice. Equal deadlines
 /// are equally late, so their jobs keep their order.
@@ -29,6 +29,8 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
     private var next: (time: MonotonicTime, token: TimerToken)?
     /// When the turn that runs began.
     private var turnBegan: MonotonicTime?
+    /// Identifies the real thread that runs the turn, if threads are interleaved.
+    private var runner: ObjectIdentifier?
     /// When the last turn was over.
     private var free = MonotonicTime(nanoseconds: 0)
     private var isStalled = false
@@ -51,7 +53,10 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
 
     package var now: MonotonicTime { turnBegan ?? agenda.now }
 
-    package var isCurrent: Bool { turnBegan != nil }
+    package var isCurrent: Bool {
+        turnBegan != nil
+            && (lifetime.interleaving == nil || runner == ObjectIdentifier(HeldLocks.current))
+    }
 
     package var isEnded: Bool { lifetime.isOver }
 
@@ -130,18 +135,27 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
 
     private func turn() {
         next = nil
-        if lifetime.isOver || isStalled { return }
+        if lifetime.isOver || isStalled || turnBegan != nil { return }
         if let time = lifetime.resumption(at: agenda.now) { return awaitTurn(at: time) }
         let began = agenda.now
         turnBegan = began
-        free = agenda.clock.onOwnTime {
+        let end = lifetime.perform(on: agenda.clock) {
+            if lifetime.interleaving != nil { runner = ObjectIdentifier(HeldLocks.current) }
             runJobs()
             while !lifetime.isOver, let timer = timers.popDue(at: began) {
                 spend(costs.timer)
                 run(timer)
             }
             runJobs()
+            runner = nil
+        } ifItSleeps: { [self] in
+            endTurn(at: agenda.now)
         }
+        if let end { endTurn(at: end) }
+    }
+
+    private func endTurn(at end: MonotonicTime) {
+        free = end
         turnBegan = nil
         if lifetime.diskHang.takeStall() {
             isStalled = true

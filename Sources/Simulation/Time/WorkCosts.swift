@@ -28,5 +28,13 @@ package struct WorkCosts: Sendable {
         return costs
     }()
 
+    /// As `machine`, but memory costs nothing. Which thread makes a table of Swift's runtime grow depends on what
+    /// the process has run before, and a race must be replayed exactly.
+    static let interleaved = {
+        var costs = machine
+        costs.allocatedByte = 0
+        return costs
+    }()
+
     package init() {}
 }

@@ -24,6 +24,8 @@ package final class TransactionSeed: NodesSeed {
     let plan: FaultPlan<TransactionFault>
     var random: SeededRandom
     private let flushes: Bool
+    /// nil unless threads are interleaved.
+    private let churn: Churn?
     private(set) var isHealed = false
 
     /// Partitions that are worked off.
@@ -32,9 +34,12 @@ package final class TransactionSeed: NodesSeed {
     /// transactions that nobody ends have been ended.
     private static let healing: Int64 = 40_000
 
-    /// - Parameter trace: gets a line for each thing that happens, with its time.
+    /// - Parameters:
+    ///   - isInterleaved: threads may stop at locks and disk calls, and a `Churn` runs.
+    ///   - trace: gets a line for each thing that happens, with its time.
     package init(
-        seed: UInt64, sabotage: Sabotage = .none, trace: (@Sendable (String) -> Void)? = nil
+        seed: UInt64, sabotage: Sabotage = .none, isInterleaved: Bool = false,
+        trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         let session = [1000, 3000, 9000][random.below(3)]
@@ -49,7 +54,7 @@ package final class TransactionSeed: NodesSeed {
                 "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
                 "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
                 "transaction.partition.verification.enable=\(sabotage != .unverifiedTransactions)",
-            ], sabotage: sabotage, trace: trace)
+            ], sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
         let count = Self.sources + 1 + random.below(3)
         let topic = ReplicatedTopic("topic", partitions: count, judge: scene.judge)
         let ledger = TransactionLedger(judge: scene.judge)
@@ -74,6 +79,8 @@ package final class TransactionSeed: NodesSeed {
         plan = FaultPlan(
             pace: [50...1000, 500...5000, 3000...12_000][random.below(3)],
             duration: Int64(10_000 + random.below(20_000)), &random)
+        let topics = [topic.name, "__transaction_state", "__consumer_offsets"]
+        churn = isInterleaved ? Churn(of: topics, in: scene, seed: random.next()) : nil
         self.random = random
     }
 
@@ -93,6 +100,7 @@ package final class TransactionSeed: NodesSeed {
 
     private func stopClients() {
         asker.stop()
+        churn?.stop()
         for worker in workers + replaced { worker.stop() }
         for reader in readers { reader.stop() }
     }
@@ -109,7 +117,9 @@ package final class TransactionSeed: NodesSeed {
             Self.makeTopic(by: asker, replicas: replicas, isMade)
         }
         try scene.within(Self.healing, "the topic is made") { isMade.isSet }
-        scene.onLoop { [workers, readers] in
+        scene.pauses?.isGentle = false
+        scene.onLoop { [workers, readers, churn] in
+            churn?.start()
             for worker in workers { worker.start() }
             for reader in readers { reader.start() }
         }
@@ -128,6 +138,8 @@ package final class TransactionSeed: NodesSeed {
 
     private func heal() throws(Violation) {
         isHealed = true
+        churn?.stop()
+        scene.pauses?.isGentle = true
         scene.fabric.weather = .calm
         scene.fabric.openAll()
         for node in scene.nodes { node.goOn() }

@@ -13,6 +13,8 @@ package final class SimulatedClock: Clock {
     /// Milliseconds that the wall clock has jumped.
     private let jumped = Atomic<Int64>(0)
     private let isSomebodysOwn = Atomic<Bool>(false)
+    /// `elapsed` when the running thread began.
+    private let ownStart = Atomic<Int64>(0)
     private let sleeping = Mutex<SimulatedThread?>(nil)
 
     package init() {}
@@ -63,12 +65,21 @@ package final class SimulatedClock: Clock {
     /// Runs what one thread does. Afterwards it is as late as before. Returns when the thread was
     /// done, by its own time.
     func onOwnTime(_ body: () -> Void) -> MonotonicTime {
-        precondition(!isOwnTime, "a simulated thread runs inside another")
-        let start = elapsed.load(ordering: .relaxed)
-        isSomebodysOwn.store(true, ordering: .relaxed)
+        beginOwnTime()
         body()
+        return endOwnTime()
+    }
+
+    /// The two halves of `onOwnTime`, for a thread that may stop in the middle.
+    func beginOwnTime() {
+        precondition(!isOwnTime, "a simulated thread runs inside another")
+        ownStart.store(elapsed.load(ordering: .relaxed), ordering: .relaxed)
+        isSomebodysOwn.store(true, ordering: .relaxed)
+    }
+
+    func endOwnTime() -> MonotonicTime {
         isSomebodysOwn.store(false, ordering: .relaxed)
-        defer { elapsed.store(start, ordering: .relaxed) }
+        defer { elapsed.store(ownStart.load(ordering: .relaxed), ordering: .relaxed) }
         return monotonic()
     }
 }

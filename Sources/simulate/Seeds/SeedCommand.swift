@@ -15,7 +15,8 @@ struct SeedCommand {
         if options.traces { trace = { line in print(line) } }
         do throws(Violation) {
             return try options.subject.run(
-                seed, sabotage: options.sabotage ?? "none", trace: trace)
+                seed, sabotage: options.sabotage ?? "none", isInterleaved: options.isInterleaved,
+                trace: trace)
         } catch {
             return .failed(error.description)
         }
@@ -24,6 +25,7 @@ struct SeedCommand {
     private func command(_ seed: UInt64) -> String {
         "\(options.subject.command) --seed \(seed)"
             + (options.sabotage.map { " --sabotage \($0)" } ?? "")
+            + (options.isInterleaved ? " --interleave" : "")
     }
 
     private func report(_ tally: SeedTally, milliseconds: Int64) {

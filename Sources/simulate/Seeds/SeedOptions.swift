@@ -3,11 +3,12 @@ struct SeedOptions {
     let subject: SeedSubject
     private(set) var plan = SeedPlan()
     private(set) var traces = false
+    private(set) var isInterleaved = false
     /// By name; see `SeedSubject`.
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|transactions|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME]"
+        "simulate [cluster|transactions|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject
@@ -15,6 +16,11 @@ struct SeedOptions {
         while let word = words.popFirst() {
             switch word {
             case "--trace": traces = true
+            case "--interleave":
+                guard subject == .cluster || subject == .transactions else {
+                    throw InvalidOption(description: "--interleave is for cluster and transactions")
+                }
+                isInterleaved = true
             case "--seed":
                 let seed: UInt64 = try OptionValue.number(word, words.popFirst())
                 plan.seeds = seed...seed

@@ -23,7 +23,7 @@ enum SeedSubject: String {
     ///
     /// - Parameter sabotage: one of `sabotages`.
     func run(
-        _ seed: UInt64, sabotage: String, trace: (@Sendable (String) -> Void)?
+        _ seed: UInt64, sabotage: String, isInterleaved: Bool, trace: (@Sendable (String) -> Void)?
     ) throws(Violation) -> SeedResult {
         let runs: [BrokerSeed.Outcome]
         switch self {
@@ -35,10 +35,18 @@ enum SeedSubject: String {
             ]
         case .cluster:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [try ClusterSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+            runs = [
+                try ClusterSeed(
+                    seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
+                ).run()
+            ]
         case .transactions:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [try TransactionSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+            runs = [
+                try TransactionSeed(
+                    seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
+                ).run()
+            ]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
             runs = [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]

@@ -105,7 +105,7 @@ final class ClusterField {
     /// All replicas are in sync, and equal to the byte.
     func requireEqualReplicas() throws {
         try until("all are in sync") { try partition().isr.count == 3 }
-        let check = ReplicaCheck(directory: "/data/\(Self.partition)")
+        let check = ReplicaCheck(log: "\(Self.partition)")
         try scene.eventually(within: Self.patience) {
             check.difference(among: replicas.map(node))
         }
