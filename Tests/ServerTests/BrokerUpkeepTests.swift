@@ -2,6 +2,7 @@ import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
+import Dispatch
 import LogCore
 import Synchronization
 import Testing
@@ -29,8 +30,8 @@ struct BrokerUpkeepTests {
         "a round of housekeeping, or its retry after a full disk, does nothing after a stop",
         arguments: [false, true], [false, true])
     func afterStop(isRetry: Bool, isStopped: Bool) throws {
-        let lane = SteppedLane(.maintenance)
-        let broker = try BrokerParts(background: lane)
+        let lane = SteppedLane(.maintenance, .publication)
+        let broker = try BrokerParts(background: lane, clock: MovableClock(isFrozen: true))
         broker.disk.fill()
         try broker.create("t")
         try #require(broker.partition == nil)
@@ -38,15 +39,16 @@ struct BrokerUpkeepTests {
         // Both open the missing log. The retry is due after 3 s.
         let housekeeping = housekeeping(of: broker, every: isRetry ? 3_600_000 : 1)
         defer { housekeeping.stop() }
-        if isRetry {
-            let loop = broker.node.network.loops[0]
-            loop.settle()
-            broker.clock.advance(milliseconds: 3000)
-            loop.settle()
-        }
+        let loop = broker.node.network.loops[0]
+        loop.settle()
+        broker.clock.advance(milliseconds: isRetry ? 3100 : 100)
+        loop.settle()
         let job = try lane.next()
-        if isStopped { housekeeping.stop() }
+        if isStopped { isRetry ? broker.partitions.stop() : housekeeping.stop() }
+        loop.settle()
         job()
+        loop.settle()
+        lane.runWaiting()
         #expect((broker.partition == nil) == isStopped)
     }
 
@@ -58,9 +60,7 @@ struct BrokerUpkeepTests {
         _ = try partition.read(
             by: FetchingFollower(id: BrokerID(2), brokerEpoch: .none), in: .none, from: .zero,
             lastEpoch: .none, logStart: .zero, maxBytes: 1000, minOneBatch: true, isNews: true)
-        var refusal = AlterPartitionResponse.PartitionData()
-        refusal.errorCode = ErrorCode.ineligibleReplica.rawValue
-        partition.proposalAnswered(refusal, to: try #require(partition.openProposal))
+        partition.step(.proposalRefused(try #require(partition.openProposal)))
         _ = try partition.append(batch(["x"]), acks: 1, now: broker.clock.wall())
         broker.partitions.checkLag()
         #expect(try partition.highWatermark == .zero)
@@ -81,15 +81,15 @@ struct BrokerUpkeepTests {
             storage: storage, view: broker.partitions.view, publication: broker.publication)
         #expect(moves.begin(partition.id, to: target.path) == .noError)
         // The truncation lasts until the directory of the second copy is created.
-        partition.state.withLock { $0.isBeingCut = true }
+        partition.step(.truncationStarted)
         let copies = Atomic(0)
         broker.disk.newDirectories.observe { _ in
             guard copies.add(1, ordering: .relaxed).newValue == 2 else { return }
-            partition.state.withLock { $0.isBeingCut = false }
+            partition.step(.truncationEnded)
         }
-        try lane.next()()
+        for _ in 0..<2 { try lane.next()() }
+        try eventually { partition.currentLog === target.log(partition.id) }
         #expect(copies.load(ordering: .relaxed) == 2)
-        #expect(target.log(partition.id) != nil)
     }
 
     @Test("a coordinator knows a new topic by the time that requests can find it")
@@ -131,7 +131,7 @@ struct BrokerUpkeepTests {
         let lone = try LonePartition()
         try lone.elect(1, epoch: 6, followers: [2])
         let old = lone.partition
-        let leadership = try #require(old.retire()).leadership
+        let leadership = old.withState { $0.machine.leadership }
         let (disk, machine) = (HeldDisk(holding: "t-0"), World.posix(log: CollectedLog()))
         let world = World(
             clock: machine.clock, random: machine.random, files: disk,
@@ -154,11 +154,15 @@ struct BrokerUpkeepTests {
         let wasFree = Mutex<[Bool]>([])
         disk.openedFiles.observe { path in
             guard path.hasSuffix(".log") else { return }
-            let isFree = onAnotherThread { partition.state.withLockIfAvailable { _ in } != nil }
+            let taken = DispatchSemaphore(value: 0)
+            _ = machine.background.submit(to: .loading) {
+                partition.withState { _ in _ = taken.signal() }
+            }
+            let isFree = taken.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success
             wasFree.withLock { $0.append(isFree) }
         }
         defer { disk.openedFiles.observe { _ in } }
-        partition.leadUnasked()
+        partition.advanceIdleHighWatermark()
         #expect(wasFree.withLock { Set($0) } == [true])
     }
 }

@@ -13,46 +13,6 @@ import Testing
 @testable import ApusReplication
 @testable import ApusRequests
 
-/// Keeps each AlterPartition until the test answers it.
-private final class SlowController: ClusterControl {
-    private typealias Answer = @Sendable (AlterPartitionResponse) -> Void
-    private let calls = Mutex<[(request: AlterPartitionRequest, answer: Answer)]>([])
-
-    let loop: any EventLoop
-    let newestImage = MetadataImage(clusterID: "")
-
-    init(loop: any EventLoop) { self.loop = loop }
-
-    func life(of _: BrokerID) -> BrokerLife? { nil }
-
-    func send(
-        _ request: AlterPartitionRequest,
-        _ completion: @escaping @Sendable (Result<AlterPartitionResponse, Refusal>) -> Void
-    ) {
-        calls.withLock { $0.append((request, { completion(.success($0)) })) }
-    }
-
-    func send(
-        _: AssignReplicasToDirsRequest,
-        _: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
-    ) {}
-
-    /// Answers the oldest. Returns who it wanted in sync.
-    @discardableResult func answer(_ code: ErrorCode) throws -> [Int32] {
-        let call = try #require(calls.withLock { $0.isEmpty ? nil : $0.removeFirst() })
-        let asked = call.request.topics[0].partitions[0]
-        var part = AlterPartitionResponse.PartitionData()
-        (part.errorCode, part.partitionEpoch) = (code.rawValue, asked.partitionEpoch + 1)
-        part.isr = asked.newIsrWithEpochs.map(\.brokerId)
-        var topic = AlterPartitionResponse.TopicData()
-        (topic.topicId, topic.partitions) = (call.request.topics[0].topicId, [part])
-        var response = AlterPartitionResponse()
-        response.topics = [topic]
-        call.answer(response)
-        return part.isr
-    }
-}
-
 /// Runs each job before `submit` returns.
 private struct AtOnce: BackgroundWork {
     func submit(to _: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
@@ -66,15 +26,19 @@ private struct AtOnce: BackgroundWork {
 final class CrossingTests {
     private let lone: LonePartition
     private let network: EventLoopGroup
-    private let controller: SlowController
-    private let proposals: InSyncProposals
+    private let controller: HeldController
+    private let proposals: LoopBound<InSyncProposals>
     private var partition: Partition { lone.partition }
 
     init() throws {
         lone = try LonePartition()
         network = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
-        controller = SlowController(loop: network.loops[0])
-        proposals = InSyncProposals(own: BrokerID(1), ownEpoch: .none, cluster: controller)
+        controller = HeldController(loop: network.loops[0], image: lone.image)
+        let (loop, cluster) = (network.loops[0], controller)
+        proposals = LoopBound(
+            InSyncProposals(
+                node: BrokerID(1), epoch: .none, cluster: cluster, scope: Scope(on: loop)),
+            on: loop)
     }
 
     deinit { network.shutdown(drainMilliseconds: 0) }
@@ -83,28 +47,31 @@ final class CrossingTests {
         _ = try partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
     }
 
+    private func announceProposal() {
+        proposals.execute { [partition] in $0.add(partition) }
+        network.loops[0].settle()
+    }
+
     /// Broker 2 is proposed, and the metadata has it in sync before the answer has come. Broker 3, which
-    /// lacks the last record, is proposed next. Returns the first proposal.
-    private func proposeTwice() throws -> LeaderRole.Proposal {
-        func propose(_ follower: Int32) throws -> LeaderRole.Proposal {
+    /// lacks the last record, is proposed next.
+    private func proposeTwice() throws {
+        func propose(_ follower: Int32) throws {
             try lone.fetch(by: follower, from: 0)
-            let proposal = try #require(partition.openProposal)
-            proposals.add(proposal, of: partition)
-            return proposal
+            try #require(partition.openProposal != nil)
+            announceProposal()
         }
         try lone.elect(1, epoch: 6, lagging: [2, 3])
-        let first = try propose(2)
+        try propose(2)
         try lone.elect(1, epoch: 6, followers: [2], lagging: [3], change: 1)
         try append()
-        _ = try propose(3)
-        return first
+        try propose(3)
     }
 
     @Test(
         "a replica that is proposed is waited for, whatever the answer to an earlier proposal",
         arguments: [ErrorCode.noError, .ineligibleReplica])
     func lateAnswer(code: ErrorCode) throws {
-        _ = try proposeTwice()
+        try proposeTwice()
         try controller.answer(code)
         try lone.fetch(by: 2, from: 1)
         #expect(try partition.highWatermark == .zero)
@@ -114,7 +81,8 @@ final class CrossingTests {
 
     @Test("a proposal that is handed in late does not take the place of the next one")
     func lateProposal() throws {
-        proposals.add(try proposeTwice(), of: partition)
+        try proposeTwice()
+        announceProposal()
         try controller.answer(.noError)
         #expect(try controller.answer(.noError) == [1, 2, 3])
     }
@@ -124,7 +92,7 @@ final class CrossingTests {
         try lone.elect(1, epoch: 6, followers: [2])
         try append()
         try lone.fetch(by: 2, from: 1)
-        let start = try partition.deleteRecords(before: .none)
+        let start = try partition.deleteRecords(before: .none).start
         #expect(try !partition.isDeletedEverywhere(before: start, in: LeaderEpoch(6)))
         try lone.elect(next, epoch: 7, followers: [3 - next])
         let refusal = #expect(throws: Refusal.self) {
@@ -138,17 +106,17 @@ final class CrossingTests {
         // It has no key.
         try append()
         let lines = CollectedLog()
-        let loader = ShardLoader(log: partition.log, world: .posix(log: lines), pieceBytes: 1000) {
+        let loader = ShardLoader(world: .posix(log: lines), pieceBytes: 1000) {
             TransactionShard(settings: TransactionSettings(), cluster: $0)
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: PosixClock())
-        let driver = ShardDriver(
+        let driver = ShardHandle(
             of: partition, loader, steps: steps, compression: .none, cluster: lone.image
         ) { _, _ in }
         defer { driver.resign() }
         driver.start()
         try eventually { lines.all.contains { $0.contains("cannot be loaded") } }
-        try partition.log.truncate(to: .zero)
+        try partition.currentLog.truncate(to: .zero)
         let isLoaded = Atomic(false)
         try eventually {
             let asked = DispatchSemaphore(value: 0)
@@ -165,19 +133,19 @@ final class CrossingTests {
     func loadAfterCut() throws {
         try append()
         try lone.elect(2, epoch: 6, followers: [1])
-        let (log, machine) = (partition.log, World.posix(log: CollectedLog()))
+        let (log, machine) = (partition.currentLog, World.posix(log: CollectedLog()))
         let world = World(
             clock: machine.clock, random: machine.random, files: machine.files,
             background: AtOnce(), log: machine.log)
         let loaded = Mutex<Offset?>(nil)
-        let loader = ShardLoader(log: log, world: world, pieceBytes: 1000) { image in
+        let loader = ShardLoader(world: world, pieceBytes: 1000) { image in
             loaded.withLock { $0 = log.knownEndOffset }
             return TransactionShard(settings: TransactionSettings(), cluster: image)
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: world.clock)
-        try partition.cut(in: LeaderEpoch(6)) { _ in
+        try partition.truncate(in: partition.generation) { _ in
             try? lone.elect(1, epoch: 7, followers: [2])
-            ShardDriver(
+            ShardHandle(
                 of: partition, loader, steps: steps, compression: .none, cluster: lone.image
             ) { _, _ in }.start()
             let started = DispatchSemaphore(value: 0)

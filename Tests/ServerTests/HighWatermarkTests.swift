@@ -11,7 +11,7 @@ import Testing
 struct HighWatermarkTests {
     private let lone: LonePartition
     private let now = PosixClock().wall()
-    private var log: Log { lone.partition.log }
+    private var log: Log { lone.partition.currentLog }
 
     init() throws { lone = try LonePartition() }
 
@@ -23,7 +23,7 @@ struct HighWatermarkTests {
     func unasked() throws {
         try fill()
         log.highWatermark = .zero
-        lone.partition.leadUnasked()
+        lone.partition.advanceIdleHighWatermark()
         #expect(log.highWatermark == Offset(2))
     }
 
@@ -70,7 +70,8 @@ struct HighWatermarkTests {
         }
         try lone.elect(2, epoch: 6)
         try lone.partition.copy(
-            Bytes(records), in: LeaderEpoch(6), at: .zero, highWatermark: Offset(1), logStart: .zero
+            Bytes(records), in: lone.partition.generation, at: .zero, highWatermark: Offset(1),
+            logStart: .zero
         )
         #expect(try log.logEndOffset == Offset(2) && log.lastStableOffset == .zero)
     }

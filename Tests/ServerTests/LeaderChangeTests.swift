@@ -8,6 +8,7 @@ import Testing
 @testable import ApusMetadata
 @testable import ApusReplication
 @testable import ApusRequests
+@testable import ApusSettings
 
 @Suite("Requests that are under way when a partition changes hands")
 struct LeaderChangeTests {
@@ -46,7 +47,7 @@ struct LeaderChangeTests {
         let client = try fixture.connect()
         let start = world.clock.monotonic()
         let correlation = try client.send(request, version: 12)
-        try eventually { lost.partition.state.withLock { !$0.waiting.all.isEmpty } }
+        try eventually { lost.partition.withState { !$0.consumers.all.isEmpty } }
         // The only loop answers this after it has finished parking the first.
         _ = try fixture.connect().call(fetchRequest("kept", from: 0), version: 12)
         try lost.elect(2, epoch: 6, followers: [1])
@@ -59,13 +60,9 @@ struct LeaderChangeTests {
     func verifiedBeforeMove() throws {
         let lone = try LonePartition()
         let writer = TransactionalWriter(id: ProducerID(7), epoch: ProducerEpoch(1))
-        let old = lone.partition
-        let proof = try old.proofNeeded(by: writer)
-        let legacy = try #require(old.retire())
-        let moved = Partition(
-            id: old.id, topicID: old.topicID, log: old.log, leadership: legacy.leadership,
-            role: legacy.role, verifications: legacy.verifications,
-            configuration: old.configuration, context: old.context)
+        let moved = lone.partition
+        let proof = try moved.proofNeeded(by: writer)
+        #expect(moved.replaceLog { $0 })
         var builder = RecordBatchBuilder(
             producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: 0),
             isTransactional: true)
@@ -76,5 +73,37 @@ struct LeaderChangeTests {
             try moved.append(records, acks: 1, now: PosixClock().wall(), on: terms)
         }
         #expect(refusal?.code == .notLeaderOrFollower)
+    }
+
+    @Test("a coordinator from before a move cannot append after it")
+    func appendAfterMove() throws {
+        let lone = try LonePartition()
+        let terms = AppendTerms(generation: lone.partition.generation)
+        #expect(lone.partition.replaceLog { $0 })
+        let refusal = #expect(throws: Refusal.self) {
+            try lone.partition.append(batch(["x"]), acks: 1, now: PosixClock().wall(), on: terms)
+        }
+        #expect(refusal?.code == .notLeaderOrFollower)
+    }
+
+    @Test("a truncation that was queued before a move leaves the log alone after it")
+    func truncationAfterMove() throws {
+        let lone = try LonePartition()
+        _ = try lone.partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
+        try lone.elect(2, epoch: 6, followers: [1])
+        let before = lone.partition.generation
+        #expect(lone.partition.replaceLog { $0 })
+        #expect(throws: Refusal.self) { try lone.partition.truncate(in: before) { _ in .zero } }
+        #expect(try lone.partition.currentLog.logEndOffset == Offset(1))
+    }
+
+    @Test("a moved log has the settings that its topic got while it was being copied")
+    func settingsDuringMove() throws {
+        let (lone, copy) = (try LonePartition(), try LonePartition())
+        let changed = TopicConfiguration(overrides: ["retention.ms": "-1"], broker: lone.settings)
+        let wanted = LogConfiguration(changed, broker: lone.settings)
+        lone.partition.configure(changed, log: wanted)
+        #expect(lone.partition.replaceLog { _ in copy.partition.currentLog })
+        #expect(copy.partition.currentLog.configuration == wanted)
     }
 }

@@ -28,12 +28,14 @@ final class LonePartition {
         partition = Partition(
             id: id, topicID: topic.id,
             log: try directory.createLog(id, topicID: topic.id, configuration: LogConfiguration()),
-            leadership: Partition.Leadership(topic.partitions[0]),
+            leadership: Leadership(topic.partitions[0]),
             configuration: TopicConfiguration(overrides: [:], broker: settings),
             context: PartitionContext(
-                node: BrokerID(1), epoch: .none, clock: PosixClock(), maxLag: 30_000,
+                node: BrokerID(1), clock: PosixClock(), maxLag: 30_000,
                 life: { image.broker($0).map(BrokerLife.init) },
-                propose: { [proposed] in proposed.write(.info, "\($1.id): \($0.inSync)") }))
+                propose: { [proposed] in
+                    proposed.write(.info, "\($0.id): \($0.openProposal?.inSync ?? [])")
+                }))
     }
 
     deinit { removeTree(directory.path) }
@@ -51,7 +53,7 @@ final class LonePartition {
         let image = try Self.image(
             leader: leader, epoch: epoch, followers: followers, lagging: lagging, change: change)
         let topic = try #require(image.topic(named: "t"))
-        partition.use(Partition.Leadership(topic.partitions[0]))
+        partition.apply(Leadership(topic.partitions[0]))
     }
 
     /// The follower says that it has all below the offset.
@@ -81,5 +83,12 @@ final class LonePartition {
         partition.directories = partition.replicas.map { _ in UUID128(high: 3, low: 4) }
         return try MetadataImage(clusterID: "c").applying(
             brokers + [.topic(topic), .partition(partition)], at: .zero, epoch: .zero)
+    }
+}
+
+extension Partition {
+    /// As a request would find it, which starts the leader epoch.
+    var highWatermark: Offset {
+        get throws { try withState { try highWatermark(&$0) } }
     }
 }

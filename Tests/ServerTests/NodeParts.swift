@@ -63,7 +63,7 @@ final class NodeParts {
 /// The partitions and coordinators of broker 1, with metadata that the test writes. Broker 2 has no address.
 final class BrokerParts {
     let disk = HeldDisk(holding: "t-0")
-    let clock = MovableClock()
+    let clock: MovableClock
     let node: NodeParts
     let peers: PeerNetwork
     let partitions: PartitionSet
@@ -71,27 +71,25 @@ final class BrokerParts {
     let publication: Publication
     private var replay = MetadataReplay(from: MetadataImage(clusterID: NodeParts.clusterID))
 
-    init(background: any BackgroundWork = BackgroundThreads()) throws {
+    init(background: any BackgroundWork = BackgroundThreads(), clock: MovableClock = MovableClock())
+        throws
+    {
+        self.clock = clock
         node = try NodeParts(
-            ["listeners=PLAINTEXT://127.0.0.1:0"], clock: clock, files: disk, background: background
-        )
+            ["listeners=PLAINTEXT://127.0.0.1:0", "replica.lag.time.max.ms=3600000"], clock: clock,
+            files: disk, background: background)
         let (configuration, world) = (node.configuration, node.world)
         peers = node.security.brokers(over: node.network)
         partitions = PartitionSet(
-            node: BrokerID(1), storage: node.storage, configuration: configuration, world: world,
-            network: peers, clusterID: NodeParts.clusterID,
-            context: PartitionContext(
-                node: BrokerID(1), epoch: .none, clock: clock, maxLag: 3_600_000,
-                life: { [image = try Self.brokers()] in image.broker($0).map(BrokerLife.init) },
-                propose: { _, _ in }))
+            configuration, epoch: .none, storage: node.storage,
+            cluster: HeldController(loop: node.network.loops[0], image: try Self.brokers()),
+            network: peers)
         let view = partitions.view
         coordinators = Coordinators(
             configuration, view: view, network: peers, world: world, memory: nil,
             damage: DamageWatch(configuration, view: view, network: peers, world: world, meter: nil)
         )
-        publication = Publication(
-            partitions: partitions, observer: coordinators, log: world.log
-        ) { _ in }
+        publication = Publication(partitions: partitions, observer: coordinators) { _ in }
         try publish(Self.registrations)
     }
 

@@ -9,6 +9,7 @@ import Testing
 @testable import ApusPeers
 @testable import ApusReplication
 @testable import ApusRequests
+@testable import ApusSettings
 
 /// Keeps a follower's requests, in their order, until the test answers them.
 private final class Requests: Sendable {
@@ -41,7 +42,7 @@ final class ReplicaFetcherTests {
     private let clock = MovableClock(isFrozen: true)
     private let leader = Requests()
     private let network: EventLoopGroup
-    private let fetcher: ReplicaFetcher
+    private let fetcher: LoopBound<ReplicaFetcher>
 
     init() throws {
         lone = try LonePartition()
@@ -58,23 +59,34 @@ final class ReplicaFetcherTests {
         let address = try network.listen(
             on: Endpoint(host: "127.0.0.1", port: 0), name: "PLAINTEXT", options: ListenerOptions()
         ) { _ in router }.endpoint
-        fetcher = ReplicaFetcher(
-            from: BrokerID(2), to: BrokerID(1),
-            .init(address: { address }, ownEpoch: .none, topicName: { image.topic($0)?.name }),
-            network: PeerNetwork(
-                sockets: network, tls: nil, credentials: nil, random: PosixRandom(),
-                log: RateLimitedLog(log)), loop: network.loops[0], world: world)
+        var endpoint = RegisterBrokerRecord.BrokerEndpoint()
+        (endpoint.name, endpoint.host, endpoint.port) = ("PLAINTEXT", address.host, address.port)
+        var broker = RegisterBrokerRecord()
+        (broker.brokerId, broker.fenced, broker.endPoints) = (2, false, [endpoint])
+        let view = CurrentView(
+            ClusterView(
+                image: try image.applying([.registerBroker(broker)], at: Offset(100), epoch: .zero),
+                settings: lone.settings, replicas: LocalReplicas()))
+        let peers = PeerNetwork(
+            sockets: network, tls: nil, credentials: nil, random: PosixRandom(),
+            log: RateLimitedLog(log))
+        let loop = network.loops[0]
+        fetcher = LoopBound(
+            ReplicaFetcher(
+                from: BrokerID(2), to: FetchingFollower(id: BrokerID(1), brokerEpoch: .none),
+                view: view, network: peers, loop: loop, world: world), on: loop)
     }
 
     deinit {
-        fetcher.stop()
+        fetcher.execute { $0.stop() }
         network.shutdown(drainMilliseconds: 0)
     }
 
     /// Broker 2 leads in the epoch, and the fetcher has acted on that.
     private func follow(in epoch: Int32) throws {
         try lone.elect(2, epoch: epoch, followers: [1])
-        fetcher.update(following: [(lone.partition, LeaderEpoch(epoch))], leaving: [])
+        let followed = [(lone.partition, lone.partition.generation)]
+        fetcher.execute { $0.update(following: followed, leaving: []) }
         network.loops[0].settle()
     }
 
@@ -95,7 +107,7 @@ final class ReplicaFetcherTests {
     func duringTruncation() throws {
         _ = try lone.partition.append(batch(["x"]), acks: 1, now: clock.wall())
         try lone.elect(3, epoch: 6, followers: [1])
-        try lone.partition.cut(in: LeaderEpoch(6)) { _ in
+        try lone.partition.truncate(in: lone.partition.generation) { _ in
             #expect(throws: Never.self) { try follow(in: 7) }
             return .zero
         }

@@ -2,16 +2,16 @@ import ApusPrimitives
 import Synchronization
 import Testing
 
-/// The machine's background threads, where the test itself runs the jobs of one lane.
+/// The machine's background threads, where the test itself runs the jobs of some lanes.
 final class SteppedLane: BackgroundWork {
     private let inner = BackgroundThreads()
-    private let lane: BackgroundLane
+    private let lanes: [BackgroundLane]
     private let jobs = Mutex<[@Sendable () -> Void]>([])
 
-    init(_ lane: BackgroundLane) { self.lane = lane }
+    init(_ lanes: BackgroundLane...) { self.lanes = lanes }
 
     func submit(to lane: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
-        guard lane == self.lane else { return inner.submit(to: lane, job) }
+        guard lanes.contains(lane) else { return inner.submit(to: lane, job) }
         jobs.withLock { $0.append(job) }
         return true
     }
@@ -20,5 +20,10 @@ final class SteppedLane: BackgroundWork {
     func next() throws -> @Sendable () -> Void {
         try eventually { jobs.withLock { !$0.isEmpty } }
         return jobs.withLock { $0.removeFirst() }
+    }
+
+    /// Runs the jobs that wait now.
+    func runWaiting() {
+        for job in jobs.withLock({ exchange(&$0, with: []) }) { job() }
     }
 }

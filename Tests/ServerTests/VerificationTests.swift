@@ -114,7 +114,7 @@ struct VerificationTests {
         }
         #expect(refusal?.code == .outOfOrderSequenceNumber)
         // Until the log would have forgotten them.
-        lone.partition.log.configuration.producerExpirationMilliseconds = 0
+        lone.partition.currentLog.configuration.producerExpirationMilliseconds = 0
         _ = try lone.partition.proofNeeded(by: writer, sequence: 1)
     }
 }

@@ -1,73 +1,64 @@
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
-internal import Synchronization
 
-/// Carries the leaders' proposals for in-sync sets to the controller, and its answers back.
+/// Sends the leaders' proposals for in-sync sets to the controller, and applies its responses. The control loop
+/// owns it.
 ///
-/// One request is under way at a time, with every proposal that there is by then; one for each
-/// partition. A request that fails as a whole is sent again.
-///
-/// Callable from any thread.
-final class InSyncProposals: Sendable {
-    private struct Entry: Sendable {
-        let partition: Partition
-        let proposal: LeaderRole.Proposal
-    }
-    private struct State {
-        var waiting: [TopicPartition: Entry] = [:]
-        var isAsking = false
-    }
-    private let state = Mutex(State())
-    private let own: BrokerID
-    private let ownEpoch: BrokerEpoch
-    private let cluster: any ClusterControl
-    private let loop: any EventLoop
+/// One request is under way at a time. A proposal is read from its partition only when the request is built, so an
+/// old one cannot overtake a new one. After a failure, the partitions are asked for their proposals again.
+final class InSyncProposals {
+    private typealias Entry = (partition: Partition, proposal: LeaderRole.Proposal)
 
-    /// Between two requests after an error, in milliseconds.
-    private static let pause: Int64 = 50
+    private static let retryMilliseconds: Int64 = 50
     /// Partitions in one request.
     private static let limit = 2000
 
-    init(own: BrokerID, ownEpoch: BrokerEpoch, cluster: any ClusterControl) {
-        self.own = own
-        self.ownEpoch = ownEpoch
+    private let node: BrokerID
+    private let epoch: BrokerEpoch
+    private let cluster: any ClusterControl
+    private let scope: Scope
+    /// Not by name: a deleted topic's partition must not displace that of its successor.
+    private var waiting: [ObjectIdentifier: Partition] = [:]
+    private var isSending = false
+
+    init(node: BrokerID, epoch: BrokerEpoch, cluster: any ClusterControl, scope: Scope) {
+        self.node = node
+        self.epoch = epoch
         self.cluster = cluster
-        loop = cluster.loop
+        self.scope = scope
     }
 
-    /// From any thread.
-    func add(_ proposal: LeaderRole.Proposal, of partition: Partition) {
-        let mustAsk = state.withLock { state in
-            // Another thread may have brought the next one already.
-            guard partition.openProposal == proposal else { return false }
-            state.waiting[partition.id] = Entry(partition: partition, proposal: proposal)
-            defer { state.isAsking = true }
-            return !state.isAsking
-        }
-        if mustAsk { ask() }
+    /// The partition has a new proposal.
+    func add(_ partition: Partition) {
+        waiting[ObjectIdentifier(partition)] = partition
+        if !isSending { send() }
     }
 
-    private func ask() {
-        let entries = state.withLock { state -> [Entry] in
-            let ids = state.waiting.keys.sorted().prefix(Self.limit)
-            let entries = ids.compactMap { state.waiting.removeValue(forKey: $0) }
-            state.isAsking = !entries.isEmpty
-            return entries
+    func removeAll() { waiting = [:] }
+
+    private func send() {
+        var entries: [Entry] = []
+        for partition in waiting.values.sorted(by: { $0.id < $1.id })
+        where entries.count < Self.limit {
+            waiting[ObjectIdentifier(partition)] = nil
+            if let proposal = partition.openProposal { entries.append((partition, proposal)) }
         }
-        if entries.isEmpty { return }
-        cluster.send(request(entries)) { [self] result in
-            guard case .success(let response) = result, response.errorCode == 0 else {
-                return askAgain(entries)
-            }
-            conclude(entries, response)
-            ask()
-        }
+        isSending = !entries.isEmpty
+        guard isSending else { return }
+        cluster.send(
+            request(entries),
+            scope.callback { [self, entries] result in
+                let unanswered = apply(try? result.get(), to: entries)
+                if unanswered.isEmpty { return send() }
+                for partition in unanswered { waiting[ObjectIdentifier(partition)] = partition }
+                scope.schedule(after: Self.retryMilliseconds) { [self] in send() }
+            })
     }
 
     private func request(_ entries: [Entry]) -> AlterPartitionRequest {
         var request = AlterPartitionRequest()
-        (request.brokerId, request.brokerEpoch) = (own.rawValue, ownEpoch.rawValue)
+        (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
         for entry in entries {
             var partition = AlterPartitionRequest.PartitionData()
             partition.partitionIndex = entry.partition.id.partition.rawValue
@@ -89,33 +80,38 @@ final class InSyncProposals: Sendable {
         return request
     }
 
-    private func conclude(_ entries: [Entry], _ response: AlterPartitionResponse) {
-        var answers: [UUID128: [Int32: AlterPartitionResponse.PartitionData]] = [:]
+    /// Returns the partitions that the response leaves out.
+    private func apply(_ response: AlterPartitionResponse?, to entries: [Entry]) -> [Partition] {
+        guard let response, response.errorCode == 0 else { return entries.map(\.partition) }
+        var results: [UUID128: [Int32: AlterPartitionResponse.PartitionData]] = [:]
         for topic in response.topics {
             for partition in topic.partitions {
-                answers[topic.topicId, default: [:]][partition.partitionIndex] = partition
+                results[topic.topicId, default: [:]][partition.partitionIndex] = partition
             }
         }
-        var missing: [Entry] = []
-        for entry in entries {
-            let index = entry.partition.id.partition.rawValue
-            if let answer = answers[entry.partition.topicID]?[index] {
-                entry.partition.proposalAnswered(answer, to: entry.proposal)
-            } else {
-                missing.append(entry)
+        var missing: [Partition] = []
+        for (partition, proposal) in entries {
+            guard let result = results[partition.topicID]?[partition.id.partition.rawValue] else {
+                missing.append(partition)
+                continue
             }
+            if let event = result.event(for: proposal) { partition.step(event) }
         }
-        if !missing.isEmpty { askAgain(missing) }
+        return missing
     }
+}
 
-    private func askAgain(_ entries: [Entry]) {
-        state.withLock { state in
-            for entry in entries where state.waiting[entry.partition.id] == nil {
-                state.waiting[entry.partition.id] = entry
-            }
-        }
-        loop.execute { [self] in
-            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.pause)) { [self] in ask() }
+extension AlterPartitionResponse.PartitionData {
+    /// nil if newer metadata is on its way, which ends the proposal.
+    fileprivate func event(for proposal: LeaderRole.Proposal) -> ReplicaMachine.Event? {
+        switch ErrorCode(rawValue: errorCode) ?? .unknownServerError {
+        case .noError:
+            .proposalAccepted(
+                proposal, inSync: isr.map { BrokerID($0) }, PartitionEpoch(partitionEpoch))
+        case .unknownTopicOrPartition, .unknownTopicId, .fencedLeaderEpoch, .invalidRequest,
+            .invalidUpdateVersion, .newLeaderElected:
+            nil
+        default: .proposalRefused(proposal)
         }
     }
 }

@@ -1,29 +1,27 @@
 package import ApusNetworking
 internal import ApusPrimitives
-internal import Synchronization
 
-/// Looks at a steady interval for replicas that lag (`replica.lag.time.max.ms`).
+/// Checks for lagging replicas at a steady interval (`replica.lag.time.max.ms`). It takes the lock of every
+/// partition that this broker leads, so it runs on a client loop and not on the control loop.
 package final class LagCheck: Sendable {
     private let partitions: PartitionSet
-    private let loop: any EventLoop
-    private let isStopped = Atomic<Bool>(false)
+    private let scope: Scope
 
     package init(_ partitions: PartitionSet, loop: any EventLoop) {
         self.partitions = partitions
-        self.loop = loop
+        scope = Scope(on: loop)
     }
 
     package func start(every milliseconds: Int64) {
-        loop.execute { [self] in scheduleNext(milliseconds) }
+        scope.execute { [self] in scheduleNext(after: max(milliseconds, 1)) }
     }
 
-    package func stop() { isStopped.store(true, ordering: .relaxed) }
+    package func stop() { scope.execute { [scope] in scope.end() } }
 
-    private func scheduleNext(_ milliseconds: Int64) {
-        if isStopped.load(ordering: .relaxed) { return }
-        _ = loop.schedule(at: loop.now.adding(milliseconds: max(milliseconds, 1))) { [self] in
+    private func scheduleNext(after milliseconds: Int64) {
+        scope.schedule(after: milliseconds) { [self] in
             partitions.checkLag()
-            scheduleNext(milliseconds)
+            scheduleNext(after: milliseconds)
         }
     }
 }

@@ -1,75 +1,103 @@
 package import ApusMetadata
-package import ApusPrimitives
+internal import ApusNetworking
+internal import ApusPrimitives
 package import ApusSettings
 internal import LogCore
 internal import Synchronization
 
-/// Reconciles what the broker serves with the metadata: its partitions, then what some of them
-/// coordinate, then what follows the broker's own settings. From any thread, one after another;
-/// it does file work.
+/// Makes every change to the set of partitions, and tells the coordinators of it.
+///
+/// Changes wait for disks and for partitions' locks, so they run on the publication lane. Its one thread orders
+/// them: the metadata feed calls `publish` there, and the control loop submits retries and the last step of moves.
 package final class Publication: Sendable {
+    private final class Retries {
+        let alarm: Alarm
+        /// At most one is, so that a lane that hangs does not fill up.
+        var isQueued = false
+
+        init(in scope: Scope) { alarm = Alarm(in: scope) }
+    }
+
+    /// Delay before creating a log again after the disk was full.
+    private static let retryMilliseconds: Int64 = 3000
+
     private let partitions: PartitionSet
     private let observer: any LeadershipObserver
-    private let log: any LogSink
     private let useSettings: @Sendable (BrokerConfiguration) -> Void
-    private let isPublishing = Mutex(())
-    private let lackObserver = Mutex<@Sendable () -> Void>({})
+    private let retries: LoopBound<Retries>
+    private let isChanging = Atomic(false)
 
-    /// - Parameter useSettings: called with the broker's settings when some were changed while it
-    ///   runs.
+    /// That of the control loop.
+    var scope: Scope { partitions.control.scope }
+    private var world: World { partitions.storage.world }
+
+    /// - Parameter useSettings: gets the broker's settings when some have been changed at run time.
     package init(
-        partitions: PartitionSet, observer: any LeadershipObserver, log: any LogSink,
+        partitions: PartitionSet, observer: any LeadershipObserver,
         useSettings: @escaping @Sendable (BrokerConfiguration) -> Void
     ) {
         self.partitions = partitions
         self.observer = observer
-        self.log = log
         self.useSettings = useSettings
+        let scope = partitions.control.scope
+        retries = LoopBound(Retries(in: scope), on: scope.loop)
     }
 
+    /// When it returns, requests see the image. On the publication lane.
+    ///
     /// - Parameter changes: how `image` differs from the one before.
     package func publish(_ image: MetadataImage, _ changes: MetadataChanges) {
-        isPublishing.withLock { _ in
-            let before = partitions.view.now.settings
+        let before = partitions.view.now.settings
+        change {
             observer.metadataWillChange(to: image)
             partitions.apply(image, changes)
-            observer.replicasChanged()
-            reportLack()
-            if !changes.hasBrokerSettings { return }
-            let settings = partitions.view.now.settings
-            let unused = ConfigurationRules.warnings(
-                aboutFileOnlySettingsOf: settings, after: before)
-            for line in settings.warnings(after: before) + unused { log(.warn, line) }
-            useSettings(settings)
+            return true
+        }
+        if !changes.hasBrokerSettings { return }
+        let settings = partitions.view.now.settings
+        let unused = ConfigurationRules.warnings(aboutFileOnlySettingsOf: settings, after: before)
+        for line in settings.warnings(after: before) + unused { world.log(.warn, line) }
+        useSettings(settings)
+    }
+
+    /// Runs `job` on the lane, where it may call `PartitionSet.replaceLog`. Returns false if the lane is full.
+    func submit(_ job: @escaping @Sendable (PartitionSet) -> Void) -> Bool {
+        world.background.submit(to: .publication) { [self] in
+            change {
+                job(partitions)
+                return true
+            }
         }
     }
 
-    /// As `PartitionSet.replaceLog`.
-    func replaceLog(of partition: Partition, by next: () -> Log) {
-        isPublishing.withLock { _ in
-            partitions.replaceLog(of: partition, by: next)
-            observer.replicasChanged()
+    /// Soon tries again to open the logs that could not be opened, and recreates damaged ones. From any thread.
+    func retry() {
+        scope.execute { [self] in
+            let retries = retries.value
+            if retries.isQueued { return }
+            let job: @Sendable () -> Void = { [self] in
+                if scope.isOpen { change { partitions.retry() } }
+            }
+            retries.isQueued = scope.submit(to: .publication, of: world.background, job) { _ in
+                retries.isQueued = false
+            }
         }
     }
 
-    /// Calls `body` now and after each change, if a replica has no log for want of room.
-    func whenRoomLacks(_ body: @escaping @Sendable () -> Void) {
-        lackObserver.withLock { $0 = body }
-        reportLack()
-    }
-
-    private func reportLack() {
+    /// - Parameter body: returns whether anything has changed.
+    private func change(_ body: () -> Bool) {
+        let overlaps = isChanging.exchange(true, ordering: .acquiring)
+        precondition(!overlaps, "the partitions were changed off the publication lane")
+        defer { isChanging.store(false, ordering: .releasing) }
+        if body() { observer.replicasChanged() }
         let lacksRoom = partitions.view.now.replicas.problems.values.contains {
             if case .log(.io(let error)) = $0 { error.isNoSpace } else { false }
         }
-        if lacksRoom { lackObserver.withLock { $0 }() }
-    }
-
-    /// Tries again what could not be opened, as on a disk that was full.
-    package func retry() {
-        isPublishing.withLock { _ in
-            if partitions.retry() { observer.replicasChanged() }
-            reportLack()
+        guard lacksRoom else { return }
+        // A partition whose leader has no log is offline, so it does not wait for housekeeping.
+        scope.execute { [self] in
+            let time = scope.loop.now.adding(milliseconds: Self.retryMilliseconds)
+            retries.value.alarm.set(noLaterThan: time) { [self] in retry() }
         }
     }
 }

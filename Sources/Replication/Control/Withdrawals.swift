@@ -17,8 +17,8 @@ internal import LogCore
 ///
 /// It takes no lock of a partition or a log, because a thread that hangs on the disk may hold it.
 ///
-/// `@unchecked Sendable`: what changes is touched on the quorum's loop only.
-package final class Withdrawals: @unchecked Sendable {
+/// For the control loop only.
+package final class Withdrawals {
     /// Partitions in one request.
     private static let limit = 2000
     /// Milliseconds before the request is repeated for unchanged metadata.
@@ -33,7 +33,7 @@ package final class Withdrawals: @unchecked Sendable {
     private let partitions: PartitionSet
     private var requestsInFlight = 0
     private var troubled: [Int] = []
-    private var graceTimer: TimerToken?
+    private let grace: Alarm
     /// What the last requests were based on.
     private var last: (offset: Offset, troubled: [Int], time: MonotonicTime)?
 
@@ -48,6 +48,7 @@ package final class Withdrawals: @unchecked Sendable {
         self.storage = storage
         self.cluster = cluster
         self.partitions = partitions
+        grace = Alarm(in: partitions.control.scope)
     }
 
     /// To be called whenever the metadata changes, and periodically.
@@ -89,16 +90,13 @@ package final class Withdrawals: @unchecked Sendable {
     }
 
     private func pause(_ ids: Set<TopicPartition>) {
-        if let timer = graceTimer.take() { loop.cancel(timer) }
-        partitions.pauseFetching(ids)
+        grace.cancel()
+        partitions.control.pauseFetching(ids)
     }
 
     /// After the grace period, resumes those that are still in the in-sync set.
     private func resumeMembers(of paused: Set<TopicPartition>) {
-        let time = loop.now.adding(milliseconds: Self.graceMilliseconds)
-        graceTimer = loop.schedule(at: time) { [weak self] in
-            guard let self else { return }
-            graceTimer = nil
+        grace.set(after: Self.graceMilliseconds) { [self] in
             let image = cluster.newestImage
             pause(paused.filter { image.partition($0)?.isr.contains(node) != true })
         }
@@ -123,11 +121,11 @@ package final class Withdrawals: @unchecked Sendable {
         }
         requestsInFlight += 1
         // The outcome arrives with the metadata.
-        cluster.send(request) { [self] _ in
-            loop.execute { [self] in
+        cluster.send(
+            request,
+            partitions.control.scope.callback { [self] _ in
                 requestsInFlight -= 1
                 reconcile(troubled: troubled)
-            }
-        }
+            })
     }
 }

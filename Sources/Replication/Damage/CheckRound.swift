@@ -45,9 +45,10 @@ struct CheckRound: Sendable {
                 leave()
                 continue
             }
-            if offset == .zero { wasOpen = current.log.isOpen }
+            let log = current.currentLog
+            if offset == .zero { wasOpen = log.isOpen }
             do throws(LogError) {
-                let part = try current.log.check(
+                let part = try log.check(
                     from: offset, byteCount: max(byteCount - done, 1), isClosedOnly: true)
                 switch part {
                 case .sound(let end, let count):
@@ -57,7 +58,7 @@ struct CheckRound: Sendable {
                     offset = place.next
                     return .damaged(place, current)
                 case .end:
-                    if !wasOpen { try current.log.closeAfterCheck() }
+                    if !wasOpen { try log.closeAfterCheck() }
                     leave()
                 }
             } catch {

@@ -42,9 +42,15 @@ package final class ReadChecks: Sendable {
     private struct Job: Sendable {
         let request: Request
         /// The damage whose repair has just been tried.
-        var tried: DamagedPlace?
+        let tried: DamagedPlace?
+        /// Stored, because the replica may move to another disk while the job runs.
+        let disk: String
 
-        var disk: String { request.partition.log.rootPath }
+        init(_ request: Request, tried: DamagedPlace? = nil) {
+            self.request = request
+            self.tried = tried
+            disk = request.partition.currentLog.rootPath
+        }
     }
     private struct State {
         var phases: [Request: Phase] = [:]
@@ -69,7 +75,7 @@ package final class ReadChecks: Sendable {
 
     /// Takes no lock and makes no system call for records that were appended a moment ago.
     package func verdict(on slice: LogSlice, of partition: Partition) -> Verdict {
-        let trusted = trustedCount(of: slice, in: partition.log)
+        let trusted = trustedCount(of: slice, in: partition)
         if trusted >= slice.count { return .send }
         let request = Request(
             partition: partition, offset: slice.startOffset, byteCount: slice.count)
@@ -92,25 +98,25 @@ package final class ReadChecks: Sendable {
             return false
         }
         // The check reports a log that cannot be read.
-        try? partition.log.distrust(from: sent.offset, byteCount: sent.byteCount)
+        try? partition.currentLog.distrust(from: sent.offset, byteCount: sent.byteCount)
         _ = begin(Request(partition: partition, offset: sent.offset, byteCount: sent.byteCount))
         return true
     }
 
-    private func trustedCount(of slice: LogSlice, in log: Log) -> Int {
+    private func trustedCount(of slice: LogSlice, in partition: Partition) -> Int {
         guard let range = slice.trust.probe, let file = slice.region?.file,
             let found = FileRegion(file: file, position: range.lowerBound, count: range.count)
                 .probe()
         else { return slice.trust.byteCount }
         let probe = FileProbe(modified: found.modified, isCached: found.isCached)
-        return (try? log.noteProbe(probe, for: slice)) ?? 0
+        return (try? partition.currentLog.noteProbe(probe, for: slice)) ?? 0
     }
 
     // MARK: Checking
 
     /// Starts a check unless the slice has a state already. Returns its state; nil at the bound.
     private func begin(_ request: Request) -> Phase? {
-        let now = world.clock.monotonic()
+        let (now, job) = (world.clock.monotonic(), Job(request))
         let phase = state.withLock { state -> Phase? in
             switch state.phases[request] {
             case .failed(_, let end) where end <= now: break
@@ -118,7 +124,6 @@ package final class ReadChecks: Sendable {
             case nil: if state.phases.count >= Self.limit { return nil }
             }
             state.phases[request] = .checking
-            let job = Job(request: request)
             state.jobs.append(job, for: job.disk)
             return .checking
         }
@@ -143,14 +148,15 @@ package final class ReadChecks: Sendable {
 
     private func run(_ job: Job) {
         let (request, partition) = (job.request, job.request.partition)
+        let log = partition.currentLog
         do throws(LogError) {
-            let found = try partition.log.verify(from: request.offset, byteCount: request.byteCount)
+            let found = try log.verify(from: request.offset, byteCount: request.byteCount)
             guard let found else { return set(nil, of: request) }
             if found.file != job.tried?.file || found.position != job.tried?.position {
                 return repair(found, for: request)
             }
             // A leader epoch that nobody can correct does not withhold records that are otherwise intact.
-            let left = try partition.log.verify(
+            let left = try log.verify(
                 from: request.offset, byteCount: request.byteCount, checksEpochs: false)
             guard let left else { return set(nil, of: request) }
             // Clients retry a storage error, and another replica may be able to help by then.
@@ -165,7 +171,7 @@ package final class ReadChecks: Sendable {
     private func repair(_ place: DamagedPlace, for request: Request) {
         set(.repairing, of: request)
         damage.repair(request.partition, at: place.offset) { [self] in
-            let job = Job(request: request, tried: place)
+            let job = Job(request, tried: place)
             state.withLock { $0.jobs.append(job, for: job.disk) }
             startNext()
         }
@@ -174,8 +180,8 @@ package final class ReadChecks: Sendable {
     private func fail(_ request: Request, _ refusal: Refusal) {
         let end = world.clock.monotonic().adding(milliseconds: Self.retryMilliseconds)
         set(.failed(refusal, until: end), of: request)
-        damage.loop.execute { [self] in
-            _ = damage.loop.schedule(at: end) { [self] in
+        damage.scope.execute { [self] in
+            damage.scope.schedule(at: end) { [self] in
                 state.withLock { state in
                     guard case .failed(_, end)? = state.phases[request] else { return }
                     state.phases[request] = nil

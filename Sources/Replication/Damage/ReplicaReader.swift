@@ -1,21 +1,27 @@
 internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Reads records of a partition as another broker has them: as consumers do, so up to what that one
-/// knows to be committed. Used on `loop` only.
+/// knows to be committed. One read at a time, on one loop.
 struct ReplicaReader {
     /// Bytes asked for: more than any damage that can be mended.
     private static let byteCount: Int32 = 4 << 20
     private static let milliseconds: Int64 = 30_000
 
-    let own: BrokerID
-    /// By whose name brokers know each other's addresses.
-    let listener: String
-    let view: CurrentView
-    let network: PeerNetwork
-    let loop: any EventLoop
+    private let peers: PeerDirectory
+
+    init(
+        _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork,
+        loop: any EventLoop
+    ) {
+        peers = PeerDirectory(
+            view: view, listener: configuration.interBrokerListenerName, network: network,
+            loop: loop,
+            clientID: "apus-repair-\(configuration.nodeID)", resetsAtClose: false)
+    }
 
     /// Calls `answer` once, on the loop, with whole batches from the one that holds `offset` on, and maybe a
     /// part of another; or with the reason why there are none.
@@ -23,15 +29,13 @@ struct ReplicaReader {
         _ partition: Partition, from offset: Offset, at broker: BrokerID,
         _ answer: @escaping (Result<Bytes, ReplicaReadError>) -> Void
     ) {
-        guard let address = view.now.image.address(of: broker, on: listener) else {
+        guard let link = peers.link(to: broker) else {
             return answer(.failure(ReplicaReadError(reason: "it has no address")))
         }
-        let link = PeerLink(
-            to: address, network: network, loop: loop, clientID: "apus-repair-\(own)")
         // Before version 11 only leaders answer.
         let versions = 11...FetchRequest.versions.upperBound
         link.call(request(partition, offset), within: Self.milliseconds, in: versions) { result in
-            link.close()
+            peers.close()
             answer(
                 result.mapError { ReplicaReadError(reason: "\($0)") }.flatMap(Self.records))
         }
@@ -40,7 +44,7 @@ struct ReplicaReader {
     private func request(_ partition: Partition, _ offset: Offset) -> FetchRequest {
         var part = FetchRequest.FetchPartition()
         part.partition = partition.id.partition.rawValue
-        part.currentLeaderEpoch = partition.leaderEpoch.rawValue
+        part.currentLeaderEpoch = partition.generation.leaderEpoch.rawValue
         part.fetchOffset = offset.rawValue
         part.partitionMaxBytes = Self.byteCount
         var topic = FetchRequest.FetchTopic()

@@ -5,38 +5,46 @@ package import ApusPrimitives
 
 /// Connections to other brokers, by their ids, at the addresses that the metadata has now.
 ///
-/// `@unchecked Sendable`: what changes is touched on `loop` only.
-package final class PeerDirectory: @unchecked Sendable {
+/// Its methods are for `loop` only, unless they say otherwise.
+package final class PeerDirectory: Sendable {
+    private final class Links {
+        var byBroker: [BrokerID: PeerLink] = [:]
+    }
+
     package let loop: any EventLoop
     private let view: CurrentView
     private let listener: String
     private let network: PeerNetwork
     private let clientID: String
-    private var links: [BrokerID: PeerLink] = [:]
+    private let resetsAtClose: Bool
+    private let links: LoopBound<Links>
 
-    /// - Parameter listener: by whose name brokers know each other's addresses.
+    /// - Parameters:
+    ///   - listener: the name of the listener at which brokers reach each other.
+    ///   - resetsAtClose: no request arrives long after it has failed. A late marker could end the next
+    ///     transaction of a client without KIP-890.
     package init(
         view: CurrentView, listener: String, network: PeerNetwork, loop: any EventLoop,
-        clientID: String
+        clientID: String, resetsAtClose: Bool = true
     ) {
         self.view = view
         self.listener = listener
         self.network = network
         self.loop = loop
         self.clientID = clientID
+        self.resetsAtClose = resetsAtClose
+        links = LoopBound(Links(), on: loop)
     }
 
-    /// The connection to a broker; nil where it has no address.
+    /// The connection to a broker; nil if it has no address.
     package func link(to broker: BrokerID) -> PeerLink? {
-        let endpoints = view.now.image.broker(broker)?.endpoints
-        guard let known = endpoints?.first(where: { $0.name == listener }) else { return nil }
-        let address = Endpoint(host: known.host, port: known.port)
-        if let link = links[broker], link.endpoint == address { return link }
-        links[broker]?.close()
-        // A marker that came late could end the next transaction of a client without KIP-890.
+        guard let address = view.now.image.address(of: broker, on: listener) else { return nil }
+        let links = links.value
+        if let link = links.byBroker[broker], link.endpoint == address { return link }
         let link = PeerLink(
-            to: address, network: network, loop: loop, clientID: clientID, resetsAtClose: true)
-        links[broker] = link
+            to: address, network: network, loop: loop, clientID: clientID,
+            resetsAtClose: resetsAtClose)
+        links.byBroker.updateValue(link, forKey: broker)?.close()
         return link
     }
 
@@ -48,9 +56,9 @@ package final class PeerDirectory: @unchecked Sendable {
     /// Fails what waits for brokers that are fenced or taken out: one that is frozen or cut off would never
     /// answer, and others lead its partitions now. From any thread, after a new view.
     package func giveUpFenced() {
-        loop.execute { [self] in
-            for broker in links.keys.sorted() where !mayLead(broker) {
-                links.removeValue(forKey: broker)?.close()
+        links.execute { [self] links in
+            for broker in links.byBroker.keys.sorted() where !mayLead(broker) {
+                links.byBroker.removeValue(forKey: broker)?.close()
             }
         }
     }
@@ -60,9 +68,8 @@ package final class PeerDirectory: @unchecked Sendable {
     }
 
     package func close() {
-        let all = links.sorted { $0.key < $1.key }.map(\.value)
-        links = [:]
-        for link in all { link.close() }
+        let all = exchange(&links.value.byBroker, with: [:])
+        for (_, link) in all.sorted(by: { $0.key < $1.key }) { link.close() }
     }
 }
 

@@ -1,59 +1,97 @@
-package import ApusPrimitives
+internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
-package import ApusWireProtocol
-internal import LogCore
-internal import Synchronization
+internal import ApusWireProtocol
+package import LogCore
 
-/// What a partition does while another broker leads it. Each call names the leader epoch that it is
-/// for: once that is over, it changes nothing and is refused.
+/// Whom a replica follows.
+struct FollowedLeader: Sendable, Equatable {
+    let id: BrokerID
+    let generation: ReplicaGeneration
+}
+
+/// What a partition does while another broker leads it. Each operation names the generation that it is for, and
+/// is refused once that is over.
 extension Partition {
-    /// Appends what the leader sent, as it is, and takes over how far it is committed and where the
-    /// leader's log begins.
-    ///
-    /// - Parameter end: where the log ended when the records were asked for.
-    /// - Returns: false where the log has to be flushed before it takes them.
-    @discardableResult
-    package func copy(
-        _ records: Bytes, in epoch: LeaderEpoch, at end: Offset, highWatermark: Offset,
-        logStart: Offset
-    ) throws(Refusal) -> Bool {
-        let whole = try Self.wholeBatches(of: records, upTo: epoch)
-        var isTaken = true
-        var hasNews = false
-        try change(in: epoch) { () throws(LogError) in
-            let before = try log.logEndOffset
-            guard whole.isEmpty || before == end else {
-                throw .unexpectedEndOffset(expected: end, actual: before)
-            }
-            // Before the records: a new log has no mark, and a power cut may have left one above the end.
-            let stored = log.highWatermark
-            let known = min(stored ?? .zero, before)
-            if known != stored { log.highWatermark = known }
-            let isFlushDue =
-                whole.isEmpty ? false : try log.appendAsFollower(whole, flushDuty: .caller)
-            let newEnd = try log.logEndOffset
-            isTaken = whole.isEmpty || newEnd > end
-            // No loop waits for a disk, and nobody for this.
-            if isFlushDue, isTaken { log.commit(upTo: newEnd) { _ in } }
-            let mark = min(max(highWatermark, try log.logStartOffset), newEnd)
-            hasNews = mark > known
-            log.highWatermark = mark
-            if logStart > (try log.logStartOffset), logStart <= newEnd {
-                try log.advanceLogStart(to: logStart)
-            }
-        }
-        // Consumers that read here.
-        if hasNews { for waiter in state.withLock({ $0.waiting.all }) { waiter.wake() } }
-        return isTaken
+    enum FetchReadiness: Sendable {
+        case ready(LeaderSession.Position)
+        case throttled(until: MonotonicTime)
+        /// The leader must not count records that are about to go.
+        case truncating
+        case generationEnded
     }
 
-    /// What replicas have counts when it is on their disks (`acknowledge.after.flush`).
-    var mustFlushCopies: Bool { configuration.acknowledgesAfterFlush }
+    /// nil while this broker leads, or nobody does.
+    var followedLeader: FollowedLeader? {
+        withState { state in
+            let leader = state.machine.servedLeader
+            if leader == .none || leader == context.node { return nil }
+            return FollowedLeader(id: leader, generation: state.machine.generation)
+        }
+    }
 
-    /// Calls `body` once when all that the log has now is on disk, or will not be, from any thread. Syncs are
-    /// shared with other partitions of the directory.
+    /// What the next fetch may tell the leader.
+    func fetchReadiness(in generation: ReplicaGeneration) throws(LogError) -> FetchReadiness {
+        try withState { (state) throws(LogError) in
+            guard state.machine.generation == generation else { return .generationEnded }
+            if state.machine.phase == .truncating { return .truncating }
+            guard state.machine.phase == .following else { return .generationEnded }
+            if let end = receivingThrottleEnd(&state) { return .throttled(until: end) }
+            let log = state.log
+            return .ready(
+                LeaderSession.Position(
+                    topicID: topicID, epoch: generation.leaderEpoch, end: try log.logEndOffset,
+                    start: try log.logStartOffset, lastEpoch: try log.latestEpoch ?? .none))
+        }
+    }
+
+    /// Appends what the leader sent, unchanged, and adopts the leader's high watermark and log start offset.
+    ///
+    /// - Parameter end: where the log ended when the records were requested.
+    /// - Returns: false if the log has to be flushed before it takes them.
+    @discardableResult
+    func copy(
+        _ records: Bytes, in generation: ReplicaGeneration, at end: Offset, highWatermark: Offset,
+        logStart: Offset
+    ) throws(Refusal) -> Bool {
+        let whole = try Self.wholeBatches(of: records, upTo: generation.leaderEpoch)
+        return try perform { (state, wakeups) throws(Refusal) in
+            try requireFollowing(in: generation, &state)
+            let log = state.log
+            do throws(LogError) {
+                let before = try log.logEndOffset
+                guard whole.isEmpty || before == end else {
+                    throw LogError.unexpectedEndOffset(expected: end, actual: before)
+                }
+                // Before the records: a new log has no high watermark, and a power cut may have left one
+                // above the end.
+                let stored = log.highWatermark
+                let known = min(stored ?? .zero, before)
+                if known != stored { log.highWatermark = known }
+                let isFlushDue =
+                    whole.isEmpty ? false : try log.appendAsFollower(whole, flushDuty: .caller)
+                let newEnd = try log.logEndOffset
+                let isTaken = whole.isEmpty || newEnd > end
+                if isFlushDue, isTaken { log.commit(upTo: newEnd) { _ in } }
+                let committed = min(max(highWatermark, try log.logStartOffset), newEnd)
+                log.highWatermark = committed
+                if committed > known { wakeups.add(state.consumers) }
+                if logStart > (try log.logStartOffset), logStart <= newEnd {
+                    try log.advanceLogStart(to: logStart)
+                }
+                return isTaken
+            } catch {
+                throw Refusal(error)
+            }
+        }
+    }
+
+    /// Whether copied records count only once they are on disk (`acknowledge.after.flush`).
+    var mustFlushCopies: Bool { withState { $0.configuration.acknowledgesAfterFlush } }
+
+    /// Calls `body` once, from any thread, when all that the log has now is on disk or never will be.
     func whenFlushed(_ body: @escaping @Sendable (Refusal?) -> Void) {
+        let log = currentLog
         do throws(LogError) {
             log.commit(upTo: try log.logEndOffset) { body($0.map { Refusal($0) }) }
         } catch {
@@ -62,20 +100,16 @@ extension Partition {
     }
 
     /// Blocks.
-    package func flush() throws(Refusal) {
-        do throws(LogError) { try log.flush() } catch { throw Refusal(error) }
-    }
+    package func flush() throws(LogError) { try currentLog.flush() }
 
-    /// Cuts the log, so that it ends at the offset that `target` gives. If that is below the high watermark,
-    /// the tail is set aside first, and the log is left as it is if that fails. Blocks.
-    func cut(
-        in epoch: LeaderEpoch, at target: (Log) throws(LogError) -> Offset
+    /// Truncates the log to the offset that `target` returns. If that is below the high watermark, the tail is set
+    /// aside first, and the log is left as it is if that fails. Blocks.
+    func truncate(
+        in generation: ReplicaGeneration, to target: (Log) throws(LogError) -> Offset
     ) throws(Refusal) {
-        try changeSlowly(in: epoch) { () throws(LogError) in
+        try whileTruncating(in: generation) { (log) throws(LogError) in
             let end = try target(log)
-            if let mark = log.highWatermark ?? log.restoredHighWatermark,
-                end < min(mark, try log.logEndOffset)
-            {
+            if let committed = log.knownHighWatermark, end < min(committed, try log.logEndOffset) {
                 let path = try log.setAsideTail(from: end)
                 context.warn(
                     "the leader of \(id) lacks committed records: this replica also loses offsets from \(end) on"
@@ -86,46 +120,50 @@ extension Partition {
         }
     }
 
-    /// Empties the log, which goes on at the offset. Blocks.
-    package func restart(in epoch: LeaderEpoch, at start: Offset) throws(Refusal) {
-        try changeSlowly(in: epoch) { () throws(LogError) in
+    /// Empties the log, which continues at the offset. Blocks.
+    func restart(in generation: ReplicaGeneration, at start: Offset) throws(Refusal) {
+        try whileTruncating(in: generation) { (log) throws(LogError) in
             try log.truncateFully(startingAt: start)
             log.highWatermark = start
         }
     }
 
-    /// The log's end may still go back, by what began in an earlier leader epoch: nothing may rest on it yet.
-    package var isBeingCut: Bool { state.withLock { $0.isBeingCut } }
+    /// Deletes what the leader has deleted, without a fetch. Blocks.
+    func adoptLogStart(_ start: Offset, in generation: ReplicaGeneration) throws(Refusal) {
+        let log = currentLog
+        if let end = try? log.logEndOffset, start > end {
+            return try restart(in: generation, at: start)
+        }
+        // Records above the high watermark may differ from the leader's.
+        guard let committed = log.highWatermark else { return }
+        try copy(
+            .empty, in: generation, at: .none, highWatermark: committed,
+            logStart: min(start, committed))
+    }
 
-    /// Runs what waits for the disk without the lock, which loops take. Should this broker become the
-    /// leader meanwhile, it takes no records before the end: they might be cut.
-    private func changeSlowly(
-        in epoch: LeaderEpoch, _ body: () throws(LogError) -> Void
+    /// Runs `body` without the lock, which loops take.
+    private func whileTruncating(
+        in generation: ReplicaGeneration, _ body: (Log) throws(LogError) -> Void
     ) throws(Refusal) {
-        try state.withLock { (state) throws(Refusal) in
-            try requireFollowing(epoch, state)
-            state.isBeingCut = true
+        let log = try perform { (state, wakeups) throws(Refusal) in
+            try requireFollowing(in: generation, &state)
+            step(.truncationStarted, &state, &wakeups)
+            return state.log
         }
-        defer { state.withLock { $0.isBeingCut = false } }
-        do throws(LogError) { try body() } catch { throw Refusal(error) }
+        defer { step(.truncationEnded) }
+        do throws(LogError) { try body(log) } catch { throw Refusal(error) }
     }
 
-    private func change(
-        in epoch: LeaderEpoch, _ body: () throws(LogError) -> Void
+    private func requireFollowing(
+        in generation: ReplicaGeneration, _ state: inout State
     ) throws(Refusal) {
-        try state.withLock { (state) throws(Refusal) in
-            try requireFollowing(epoch, state)
-            do throws(LogError) { try body() } catch { throw Refusal(error) }
+        guard state.machine.phase == .following, state.machine.generation == generation else {
+            throw Refusal(
+                .fencedLeaderEpoch, "leader epoch \(generation.leaderEpoch) of \(id) is over")
         }
     }
 
-    private func requireFollowing(_ epoch: LeaderEpoch, _ state: State) throws(Refusal) {
-        guard !state.isLeading, state.leadership.epoch == epoch, !state.isBeingCut else {
-            throw Refusal(.fencedLeaderEpoch, "leader epoch \(epoch) of \(id) is over")
-        }
-    }
-
-    /// The batches without a last one that is cut off, each proven to be what was sent.
+    /// The batches without a last one that is incomplete. Each one's checksum is verified.
     private static func wholeBatches(
         of records: Bytes, upTo epoch: LeaderEpoch
     ) throws(Refusal) -> Bytes {

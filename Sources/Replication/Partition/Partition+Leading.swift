@@ -3,93 +3,61 @@ package import ApusPrimitives
 internal import ApusSettings
 package import ApusWireProtocol
 package import LogCore
-internal import Synchronization
 
-/// A follower that fetches.
-package struct FetchingFollower: Sendable {
-    package let id: BrokerID
-    package let brokerEpoch: BrokerEpoch
-
-    package init(id: BrokerID, brokerEpoch: BrokerEpoch) {
-        self.id = id
-        self.brokerEpoch = brokerEpoch
-    }
-}
-
-/// What a partition does while this broker leads it.
+/// What a partition does for producers and coordinators while this broker leads it.
 extension Partition {
-    /// Makes the leader's role where there is none yet: its epoch begins in the log.
-    private func beginRole(_ state: inout State) throws(LogError) {
-        guard state.role == nil, state.isLeading, !state.isBeingCut else { return }
-        try log.beginEpoch(state.leadership.epoch)
-        let mark = log.highWatermark ?? log.restoredHighWatermark ?? .zero
-        let role = LeaderRole(
-            leader: state.node, epoch: state.leadership.epoch,
-            assignment: state.leadership.assignment, logEnd: try log.logEndOffset,
-            highWatermark: max(mark, try log.logStartOffset),
-            minimum: state.requiredInSync, maxLag: context.maxLag, at: context.clock.monotonic())
-        log.highWatermark = role.highWatermark
-        state.role = role
-        if state.leadership.isUnclean {
+    /// Starts the leader epoch in the log, if this broker leads and has not done so yet.
+    @inline(__always) func startEpochIfDue(_ state: inout State) throws(LogError) {
+        if state.machine.mustStartEpoch { try startEpoch(&state) }
+    }
+
+    private func startEpoch(_ state: inout State) throws(LogError) {
+        let log = state.log
+        try log.beginEpoch(state.machine.leadership.epoch)
+        let end = try log.logEndOffset
+        let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset)
+        // Nobody needs waking: the election woke every waiter, and a waiter's read starts the epoch.
+        var wakeups = Wakeups()
+        step(.epochStarted(logEnd: end, highWatermark: committed), &state, &wakeups)
+        if state.machine.leadership.isUnclean {
             context.warn(
                 "\(id) is led by this broker, which was out of sync when it was elected: records from offset "
-                    + "\(role.epochStart) on are lost, if there were any")
+                    + "\(end) on are lost, if there were any")
         }
     }
 
-    /// Records below it are committed. That of a follower is what its leader told it last.
-    package var highWatermark: Offset {
-        get throws(LogError) {
-            try state.withLock { (state) throws(LogError) in
-                try beginRole(&state)
-                return state.role?.highWatermark
-                    ?? log.highWatermark ?? log.restoredHighWatermark ?? .zero
+    /// Records below it are committed. A follower's is the last one that its leader sent.
+    func highWatermark(_ state: inout State) throws(LogError) -> Offset {
+        try startEpochIfDue(&state)
+        return state.machine.role?.highWatermark ?? state.log.knownHighWatermark ?? .zero
+    }
+
+    /// Advances the high watermark of a leader that no client or follower has used in this epoch, because
+    /// retention and compaction stop there. May open the log, so not for a loop.
+    func advanceIdleHighWatermark() {
+        guard isLeading else { return }
+        let log = currentLog
+        guard let committed = log.highWatermark, committed != log.knownEndOffset else { return }
+        // This opens the log without the partition's lock, which loops take. Housekeeping reports errors.
+        guard (try? log.logEndOffset) != nil else { return }
+        withState { try? startEpochIfDue(&$0) }
+    }
+
+    // MARK: Coordinators
+
+    /// The log, if this broker leads in the generation. It is not truncated while the generation lasts.
+    package func log(leadingIn generation: ReplicaGeneration) -> Log? {
+        withState { $0.machine.isLeading && $0.machine.generation == generation ? $0.log : nil }
+    }
+
+    /// The high watermark, if this broker leads in the generation.
+    package func highWatermark(leadingIn generation: ReplicaGeneration) -> Offset? {
+        withState { state in
+            guard state.machine.isLeading, state.machine.generation == generation else {
+                return nil
             }
-        }
-    }
-
-    /// Lets the high watermark go on where no client and no follower has asked in this leader epoch: retention
-    /// and compaction stop there. May open the log, so not for a loop.
-    func leadUnasked() {
-        guard isLeading, let mark = log.highWatermark, mark != log.knownEndOffset else { return }
-        // Opened without the partition's lock, which loops take. Housekeeping says what is wrong with a log.
-        if (try? log.logEndOffset) != nil { _ = try? highWatermark }
-    }
-
-    /// As `highWatermark`, while this broker leads in the epoch; nil afterwards.
-    package func highWatermark(leadingIn epoch: LeaderEpoch) -> Offset? {
-        state.withLock { state in
-            guard state.leadership.epoch == epoch, state.isLeading else { return nil }
-            // A log that cannot tell will not be appended to either: its partition goes away.
-            do throws(LogError) { try beginRole(&state) } catch { return nil }
-            return state.role?.highWatermark
-        }
-    }
-
-    /// The log, in which this leader's epoch has begun. Before that it does not know where the last
-    /// epoch ended, nor the epoch of a log without records.
-    package var leaderLog: Log {
-        get throws(LogError) {
-            try state.withLock { (state) throws(LogError) in try beginRole(&state) }
-            return log
-        }
-    }
-
-    /// Followers from which a consumer can go on at the offset, the best first.
-    package func followers(having offset: Offset) -> [BrokerID] {
-        state.withLock { $0.role?.followers(having: offset) ?? [] }
-    }
-
-    /// Refuses to say where the partition ends while it is not known what earlier leaders committed: the
-    /// answer could be less than a client has seen already.
-    package func requireKnownEnd() throws(Refusal) {
-        let isKnown = try state.withLock { (state) throws(Refusal) -> Bool in
-            // Who asks first after an election is not to be told the mark of a follower.
-            do throws(LogError) { try beginRole(&state) } catch { throw Refusal(error) }
-            return state.role.map { $0.highWatermark >= $0.epochStart } ?? !state.isLeading
-        }
-        if !isKnown {
-            throw Refusal(.offsetNotAvailable, "the new leader of \(id) waits for its followers")
+            // A log that fails here takes no appends either.
+            return try? highWatermark(&state)
         }
     }
 
@@ -97,33 +65,23 @@ extension Partition {
 
     /// Appends batches that have been validated, and wakes those who wait for them.
     ///
-    /// When it returns, the records are in the log (in the page cache). Where the result says that a flush
-    /// is due or replicas are awaited, they are to be acknowledged only when `whenAcknowledged` has said
-    /// so; no loop waits for a disk.
+    /// When it returns, the records are in the page cache. If the result says that a flush is due or that
+    /// replicas are awaited, they may be acknowledged only after `whenAcknowledged`.
     ///
     /// - Parameters:
-    ///   - acks: -1 asks that `min.insync.replicas` be in sync, and have the records; 0 that nobody waits.
-    ///   - terms: what has to hold in the same moment.
+    ///   - acks: -1 asks that `min.insync.replicas` be in sync and have the records; 0 that nobody waits.
+    ///   - terms: what has to hold at the moment of the append.
     /// - Throws: `Refusal` with Kafka's error code; nothing was appended then.
     package func append(
         _ batches: Bytes, acks: Int16, now: Timestamp, on terms: AppendTerms = AppendTerms()
     ) throws(Refusal) -> AppendResult {
-        let (outcome, news) = state.withLock { state -> (Result<AppendResult, Refusal>, News) in
-            do throws(Refusal) {
-                try check(terms, &state)
-            } catch {
-                return (.failure(error), News())
-            }
-            let appended = append(batches, acks: acks, now: now, &state)
-            // A repeated batch may be of the transaction before.
-            if case .success(let result) = appended.0, !result.duplicate {
-                state.verifications.note(terms.transaction)
-            }
-            return appended
+        let result = try perform { (state, wakeups) throws(Refusal) in
+            try check(terms, &state)
+            let result = try append(batches, acks: acks, now: now, &state, &wakeups)
+            // A repeated batch may belong to the previous transaction.
+            if !result.duplicate { state.verifications.note(terms.transaction) }
+            return result
         }
-        // Outside the lock: a woken fetch reads this partition again.
-        news.tell()
-        let result = try outcome.get()
         if let meter, !result.duplicate {
             meter.count(.messagesIn, Int(result.lastOffset.distance(from: result.firstOffset)) + 1)
             meter.count(.bytesIn, batches.count)
@@ -132,300 +90,139 @@ extension Partition {
     }
 
     private func append(
-        _ batches: Bytes, acks: Int16, now: Timestamp, _ state: inout State
-    ) -> (Result<AppendResult, Refusal>, News) {
-        guard state.isLeading else { return (.failure(notLeading), News()) }
+        _ batches: Bytes, acks: Int16, now: Timestamp, _ state: inout State,
+        _ wakeups: inout Wakeups
+    ) throws(Refusal) -> AppendResult {
+        do throws(LogError) { try startEpochIfDue(&state) } catch { throw Refusal(error) }
+        let required = state.machine.requiredInSync
+        if acks == -1, let inSync = state.machine.role?.inSyncCount, inSync < required {
+            throw Refusal(
+                .notEnoughReplicas,
+                "\(inSync) replicas in sync, min.insync.replicas asks for \(required)")
+        }
+        let epoch = state.machine.leadership.epoch
+        var result: AppendResult
         do throws(LogError) {
-            try beginRole(&state)
-            guard let inSync = state.role?.inSyncCount else {
-                return (.failure(notLeading), News())
-            }
-            if acks == -1, inSync < state.requiredInSync {
-                let text =
-                    "\(inSync) replicas in sync, min.insync.replicas asks for \(state.requiredInSync)"
-                return (.failure(Refusal(.notEnoughReplicas, text)), News())
-            }
-            var result = try log.append(
-                batches, leaderEpoch: state.leadership.epoch, now: now, flushDuty: .caller)
-            if acks != 0, state.configuration.acknowledgesAfterFlush { result.isFlushDue = true }
-            let end = result.lastOffset.advanced(by: 1)
-            var news = News()
-            if !result.duplicate {
-                let moved = state.role?.appended(
-                    upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
-                news = settle(&state, moved: moved == true)
-                if !state.followers.all.isEmpty { news.parked += state.followers.all }
-            }
-            result.leaderEpoch = state.leadership.epoch
-            result.awaitsReplicas = acks == -1 && end > state.role?.highWatermark ?? .zero
-            return (.success(result), news)
+            result = try state.log.append(batches, leaderEpoch: epoch, now: now, flushDuty: .caller)
         } catch {
-            return (.failure(Refusal(error)), News())
+            throw Refusal(error)
         }
-    }
-
-    package var notLeading: Refusal {
-        Refusal(.notLeaderOrFollower, "this broker does not lead \(id)")
-    }
-
-    /// Takes over a high watermark that has moved. Returns who waited for it.
-    func settle(_ state: inout State, moved: Bool) -> News {
-        guard moved, let role = state.role else { return News() }
-        log.highWatermark = role.highWatermark
-        if state.waiting.all.isEmpty, state.commits.isEmpty { return News() }
-        var news = News(parked: state.waiting.all)
-        while let wait = state.commits.next(upTo: role.highWatermark) {
-            news.commits.append((wait, role.hasMinimum ? nil : Self.tooFew))
+        if acks != 0, state.configuration.acknowledgesAfterFlush { result.isFlushDue = true }
+        let end = result.lastOffset.advanced(by: 1)
+        if !result.duplicate {
+            let hasMoved = state.machine.appended(
+                upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
+            if hasMoved { storeHighWatermark(&state, &wakeups) }
+            wakeups.add(state.followers)
         }
-        return news
+        result.leaderEpoch = epoch
+        result.awaitsReplicas = acks == -1 && end > state.machine.role?.highWatermark ?? .zero
+        return result
     }
 
-    private static let tooFew = Refusal(
-        .notEnoughReplicasAfterAppend,
-        "fewer replicas are in sync than min.insync.replicas asks for")
-
-    /// Calls `body` once when the records of an append may be acknowledged (nil) or will not be, from any
-    /// thread, maybe this one. What awaits no replica is synced.
+    /// Calls `body` once, when the records of an append may be acknowledged (nil) or never will be. It is
+    /// called from any thread, maybe this one. Records that await no replica are flushed.
     ///
-    /// - Parameter isWanted: once that is false, `body` need not be called. Who makes it so calls `giveUpWait`.
+    /// - Parameter isWanted: once that is false, `body` need not be called. Call `giveUpWait` then.
     package func whenAcknowledged(
         _ result: AppendResult, while isWanted: (@Sendable () -> Bool)? = nil,
         _ body: @escaping @Sendable (Refusal?) -> Void
     ) {
         guard result.awaitsReplicas else { return whenOnDisk(result, body) }
-        whenCommitted(upTo: result.lastOffset.advanced(by: 1), in: result.leaderEpoch, isWanted) {
-            [self] refusal in
+        let wait = CommitWait(isWanted: isWanted) { [self] refusal in
             if refusal != nil || !result.isFlushDue { return body(refusal) }
             whenOnDisk(result, body)
         }
-    }
-
-    /// Lets go, now or later, of a wait of `whenAcknowledged` that is no longer wanted.
-    package func giveUpWait() { state.withLock { $0.commits.noteGivenUp() } }
-
-    /// - Parameter epoch: of the append. Once that is over, other records may have the same offsets.
-    private func whenCommitted(
-        upTo end: Offset, in epoch: LeaderEpoch, _ isWanted: (@Sendable () -> Bool)?,
-        _ body: @escaping @Sendable (Refusal?) -> Void
-    ) {
-        let (isDecided, refusal) = state.withLock { state -> (Bool, Refusal?) in
-            guard !state.hasEnded, let role = state.role, role.epoch == epoch else {
-                return (true, notLeading)
+        let end = result.lastOffset.advanced(by: 1)
+        let (isDecided, refusal) = withState { state -> (Bool, Refusal?) in
+            // In a later epoch, other records may have the same offsets.
+            guard state.machine.isLeading, let role = state.machine.role,
+                role.epoch == result.leaderEpoch
+            else { return (true, notLeading(state.machine.phase)) }
+            if role.highWatermark >= end {
+                return (true, role.hasMinimum ? nil : Self.tooFewInSync)
             }
-            if role.highWatermark >= end { return (true, role.hasMinimum ? nil : Self.tooFew) }
-            state.commits.add(upTo: end, while: isWanted, body)
+            state.commits.append(wait, until: end)
             return (false, nil)
         }
-        if isDecided { body(refusal) }
+        if isDecided { wait.complete(refusal) }
     }
 
-    /// Calls `body` once when the records of an append are on disk (nil) or will not be, from any
-    /// thread, maybe this one. Syncs are shared with other partitions of the directory.
+    /// Releases, now or later, a wait of `whenAcknowledged` that is no longer wanted.
+    package func giveUpWait() {
+        withState { $0.commits.noteAbandoned { $0.isWanted?() != false } }
+    }
+
+    /// Calls `body` once, when the records of an append are on disk (nil) or never will be. It is called from
+    /// any thread, maybe this one. Syncs are shared with other partitions of the directory.
     package func whenOnDisk(_ result: AppendResult, _ body: @escaping @Sendable (Refusal?) -> Void)
     {
-        log.commit(upTo: result.lastOffset.advanced(by: 1)) { error in
+        currentLog.commit(upTo: result.lastOffset.advanced(by: 1)) { error in
             switch error {
             case nil: body(nil)
             case .offsetOutOfRange:
-                body(
-                    Refusal(
-                        .notLeaderOrFollower, "the records were truncated before they were flushed")
-                )
+                let text = "the records were truncated before they were flushed"
+                body(Refusal(.notLeaderOrFollower, text))
             case let error?: body(Refusal(error))
             }
         }
     }
 
-    /// Raises the log start offset (DeleteRecords). -1 stands for the high watermark. Returns the
-    /// new one.
-    package func deleteRecords(before offset: Offset) throws(Refusal) -> Offset {
-        do throws(LogError) {
-            let watermark = try highWatermark
-            let target = offset == .none ? watermark : offset
-            guard target.rawValue >= 0, target <= watermark else {
-                throw LogError.offsetOutOfRange(
-                    requested: target, start: try log.logStartOffset, end: watermark)
+    // MARK: DeleteRecords
+
+    /// Raises the log start offset; -1 stands for the high watermark. Returns the new start, and the leader
+    /// epoch for `isDeletedEverywhere`.
+    package func deleteRecords(
+        before offset: Offset
+    ) throws(Refusal) -> (start: Offset, epoch: LeaderEpoch) {
+        try perform { (state, wakeups) throws(Refusal) in
+            guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
+            do throws(LogError) {
+                let committed = try highWatermark(&state)
+                let target = offset == .none ? committed : offset
+                guard target.rawValue >= 0, target <= committed else {
+                    throw LogError.offsetOutOfRange(
+                        requested: target, start: try state.log.logStartOffset, end: committed)
+                }
+                try state.log.advanceLogStart(to: target)
+                wakeups.add(state.followers)
+                return (try state.log.logStartOffset, state.machine.leadership.epoch)
+            } catch {
+                throw Refusal(error)
             }
-            try log.advanceLogStart(to: target)
-            // They are to begin there, too.
-            for follower in state.withLock({ $0.followers.all }) { follower.wake() }
-            return try log.logStartOffset
-        } catch {
-            throw Refusal(error)
         }
     }
 
-    /// Whether no replica that lives has records before the offset any more, so that whoever leads next
-    /// does not bring them back.
+    /// Whether no live replica has records before the offset any more, so the next leader cannot bring them back.
     ///
     /// - Throws: NOT_LEADER_OR_FOLLOWER once the epoch of the deletion is over: the next leader may have them.
-    package func isDeletedEverywhere(before start: Offset, in epoch: LeaderEpoch) throws(Refusal)
-        -> Bool
-    {
-        try state.withLock { (state) throws(Refusal) in
-            guard let role = state.role, role.epoch == epoch else { throw notLeading }
+    package func isDeletedEverywhere(
+        before start: Offset, in epoch: LeaderEpoch
+    ) throws(Refusal) -> Bool {
+        try withState { (state) throws(Refusal) in
+            guard let role = state.machine.role, role.epoch == epoch else {
+                throw notLeading(state.machine.phase)
+            }
             return role.allBegin(at: start, mayJoin: context.mayJoin)
         }
     }
 
-    // MARK: Followers
+    // MARK: The in-sync set
 
-    /// What a follower reads: up to the log's end. That it asks from `offset` on says that it has
-    /// everything below, if its log is like this one up to there.
-    ///
-    /// - Parameters:
-    ///   - epoch: in which it asks; `.none` where it does not say.
-    ///   - lastEpoch: of the last record that it has; `.none` for an empty log.
-    ///   - isNews: false where the same fetch is read again.
-    package func read(
-        by follower: FetchingFollower, in epoch: LeaderEpoch, from offset: Offset,
-        lastEpoch: LeaderEpoch,
-        logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool
-    ) throws(Refusal) -> PartitionSlice {
-        var news = News()
-        var proposal: LeaderRole.Proposal?
-        // Also where the records cannot be read: the role has changed by then.
-        defer {
-            news.tell()
-            if let proposal { context.propose(proposal, self) }
-        }
-        return try state.withLock { (state) throws(Refusal) in
-            guard epoch == .none || epoch == state.leadership.epoch else {
-                throw Refusal(.fencedLeaderEpoch, "leader epoch \(epoch) of \(id) is over")
-            }
-            let end = try compare(offset, lastEpoch, with: follower, &state)
-            let mark = state.role?.highWatermark ?? .zero
-            if let end {
-                var slice = try slice(from: end.endOffset, 0, false, mark)
-                slice.diverging = end
-                return slice
-            }
-            if isNews {
-                let progress = LeaderRole.Progress(
-                    logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
-                let moved = state.role?.fetched(
-                    by: follower.id, progress, at: context.clock.monotonic(),
-                    mayJoin: context.mayJoin)
-                news = settle(&state, moved: moved == true)
-                proposal = state.role?.proposeJoining(follower.id, mayJoin: context.mayJoin)
-            }
-            var slice = try slice(
-                from: offset, maxBytes, minOneBatch, state.role?.highWatermark ?? mark,
-                isEmpty: isHeldUp(follower.id, state))
-            slice.isSettled =
-                offset == slice.slice.logEndOffset && offset == slice.highWatermark
-                && state.leadership.assignment.inSync.contains(follower.id)
-            return slice
-        }
-    }
-
-    private func slice(
-        from offset: Offset, _ maxBytes: Int, _ minOneBatch: Bool, _ mark: Offset,
-        isEmpty: Bool = false
-    ) throws(Refusal) -> PartitionSlice {
-        do throws(LogError) {
-            let slice = try log.read(
-                from: offset, upTo: isEmpty ? offset : try log.logEndOffset, maxBytes: maxBytes,
-                minOneBatch: minOneBatch)
-            return PartitionSlice(slice: slice, highWatermark: mark)
-        } catch {
-            throw Refusal(error)
-        }
-    }
-
-    /// Where this log's part of the follower's last epoch ends, if the follower's goes on differently;
-    /// nil where it is like this one.
-    private func compare(
-        _ offset: Offset, _ lastEpoch: LeaderEpoch, with follower: FetchingFollower,
-        _ state: inout State
-    ) throws(Refusal) -> EpochEnd? {
-        guard state.isLeading else { throw notLeading }
-        guard state.leadership.assignment.replicas.contains(follower.id) else {
-            throw Refusal(.unknownLeaderEpoch, "broker \(follower.id) has no replica of \(id)")
-        }
-        let known = context.life(follower.id)?.epoch ?? .none
-        if follower.brokerEpoch != .none, follower.brokerEpoch < known {
-            throw Refusal(
-                .notLeaderOrFollower,
-                "broker \(follower.id) has registered again with a newer broker epoch")
-        }
-        do throws(LogError) { try beginRole(&state) } catch { throw Refusal(error) }
-        if state.role == nil { throw notLeading }
-        do throws(LogError) {
-            let (start, end) = (try log.logStartOffset, try log.logEndOffset)
-            let isInside = (start...end).contains(offset)
-            if lastEpoch == .none || !isInside && offset < start {
-                if isInside { return nil }
-                throw LogError.offsetOutOfRange(requested: offset, start: start, end: end)
-            }
-            guard let leaders = try log.endOffset(forEpoch: lastEpoch), leaders.endOffset >= start
-            else {
-                throw LogError.offsetOutOfRange(requested: offset, start: start, end: end)
-            }
-            let found = LeaderEpochEnd(epoch: leaders.epoch, end: leaders.endOffset)
-            return EpochReconciliation.diverges(found, from: lastEpoch, end: offset) ? leaders : nil
-        } catch {
-            throw Refusal(error)
-        }
-    }
-
-    /// Proposes that those replicas leave the in-sync set that lag for too long. Nobody waits for such
-    /// replicas any more that are not in it. Returns whether it has proposed that.
+    /// Proposes to remove lagging replicas from the in-sync set, and stops waiting for those outside it.
+    /// Returns whether there is a new proposal.
     func checkLag() -> Bool {
-        let (proposal, news) = state.withLock { state in
-            let now = context.clock.monotonic()
-            let proposal = state.role?.proposeLeaving(at: now)
-            let moved = state.role?.timePassed(at: now, mayJoin: context.mayJoin)
-            return (proposal, settle(&state, moved: moved == true))
+        perform { state, wakeups in
+            step(.lagCheckDue, &state, &wakeups)
+            return wakeups.hasProposal
         }
-        news.tell()
-        if let proposal { context.propose(proposal, self) }
-        return proposal != nil
     }
 
-    /// What the controller has not answered, and no metadata has ended.
-    var openProposal: LeaderRole.Proposal? { state.withLock { $0.role?.openProposal } }
+    /// The proposal that neither a response nor the metadata has ended.
+    var openProposal: LeaderRole.Proposal? { withState { $0.machine.role?.openProposal } }
+}
 
-    /// The controller has answered. That counts only while the proposal is open: the metadata may have been
-    /// first, and the replicas of the next proposal must be waited for.
-    func proposalAnswered(
-        _ answer: AlterPartitionResponse.PartitionData, to proposal: LeaderRole.Proposal
-    ) {
-        let news = state.withLock { state in
-            guard state.role?.openProposal == proposal else { return News() }
-            switch ErrorCode(rawValue: answer.errorCode) ?? .unknownServerError {
-            // With fewer in sync, how many acks=all asks for must be known as the controller knows it: the metadata
-            // says both.
-            case .noError where answer.isr.count < state.leadership.assignment.inSync.count:
-                return News()
-            case .noError:
-                return use(
-                    LeaderRole.Assignment(
-                        replicas: state.leadership.assignment.replicas,
-                        inSync: answer.isr.map { BrokerID($0) },
-                        partitionEpoch: PartitionEpoch(answer.partitionEpoch)), &state)
-            // The metadata brings news, and with it the end of the proposal.
-            case .unknownTopicOrPartition, .unknownTopicId, .fencedLeaderEpoch, .invalidRequest,
-                .invalidUpdateVersion, .newLeaderElected:
-                return News()
-            default:
-                state.role?.proposalRefused()
-                return News()
-            }
-        }
-        news.tell()
-    }
-
-    /// Takes over replicas and in-sync set, in the same leader epoch.
-    package func use(_ assignment: LeaderRole.Assignment, _ state: inout State) -> News {
-        let isNews = assignment.partitionEpoch >= state.leadership.assignment.partitionEpoch
-        if isNews { state.leadership.assignment = assignment }
-        let minimum = state.requiredInSync
-        let moved = state.role?.use(
-            assignment, minimum: minimum, at: context.clock.monotonic(), mayJoin: context.mayJoin)
-        var news = settle(&state, moved: moved == true)
-        // Who is no longer in sync asks to join again.
-        if isNews { news.parked += state.followers.all }
-        return news
-    }
+extension Log {
+    /// The high watermark that was set last, or else that of the checkpoint.
+    var knownHighWatermark: Offset? { highWatermark ?? restoredHighWatermark }
 }

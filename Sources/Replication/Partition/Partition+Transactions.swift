@@ -3,7 +3,6 @@ package import ApusPrimitives
 package import ApusRecordFormat
 package import ApusWireProtocol
 package import LogCore
-internal import Synchronization
 
 /// What has to hold in the moment of an append.
 package struct AppendTerms: Sendable {
@@ -13,12 +12,12 @@ package struct AppendTerms: Sendable {
         case marker(AppendedMarker)
     }
 
-    /// The leader epoch that it has to be; nil for any.
-    package var epoch: LeaderEpoch?
+    /// nil for any.
+    package var generation: ReplicaGeneration?
     package var transaction = Transaction.plain
 
-    package init(epoch: LeaderEpoch? = nil, transaction: Transaction = .plain) {
-        self.epoch = epoch
+    package init(generation: ReplicaGeneration? = nil, transaction: Transaction = .plain) {
+        self.generation = generation
         self.transaction = transaction
     }
 }
@@ -71,7 +70,7 @@ package struct AppendedMarker: Sendable {
 ///
 /// Bound: tokens of records that were refused stay. Beyond `limit` the older half is outdated and forgotten;
 /// beyond `fewCount` already, while the memory of all partitions for them is used up.
-package struct Verifications: Sendable {
+struct Verifications: Sendable {
     private struct Token {
         let number: UInt64
         let made: MonotonicTime
@@ -92,7 +91,7 @@ package struct Verifications: Sendable {
     ///
     /// - Parameter expiration: milliseconds after which the log forgets a producer. The earlier records may
     ///   have come by another leader, and been forgotten since.
-    package mutating func token(
+    mutating func token(
         for writer: TransactionalWriter, sequence: Int32, _ context: PartitionContext,
         expiration: @autoclosure () -> Int64
     ) -> UInt64? {
@@ -122,7 +121,7 @@ package struct Verifications: Sendable {
         memory.take(bytes - exchange(&taken, with: bytes))
     }
 
-    package func has(_ number: UInt64, for writer: TransactionalWriter) -> Bool {
+    func has(_ number: UInt64, for writer: TransactionalWriter) -> Bool {
         tokens[writer]?.number == number
     }
 
@@ -132,7 +131,7 @@ package struct Verifications: Sendable {
     func isOutdated(_ number: UInt64) -> Bool { number <= lastOutdated }
 
     /// Takes note of what is in the log now.
-    package mutating func note(_ transaction: AppendTerms.Transaction) {
+    mutating func note(_ transaction: AppendTerms.Transaction) {
         if tokens.isEmpty { return }
         switch transaction {
         case .plain: break
@@ -155,8 +154,9 @@ extension Partition {
     package func proofNeeded(
         by writer: TransactionalWriter, sequence: Int32 = 0
     ) throws(Refusal) -> TransactionProof {
-        try state.withLock { (state) throws(Refusal) in
-            let known = try knownProducer(writer.id)
+        try withState { (state) throws(Refusal) in
+            let log = state.log
+            let known = try knownProducer(writer.id, in: log)
             if known == writer.inTransaction || writer.isFenced(by: known) { return .open }
             // A log that knows the producer looks at the sequence itself.
             let first = known == nil ? max(sequence, 0) : 0
@@ -172,19 +172,22 @@ extension Partition {
         }
     }
 
-    private func knownProducer(_ id: ProducerID) throws(Refusal) -> KnownProducer? {
+    private func knownProducer(_ id: ProducerID, in log: Log) throws(Refusal) -> KnownProducer? {
         do throws(LogError) { return try log.producer(id) } catch { throw Refusal(error) }
     }
 
-    package func check(_ terms: AppendTerms, _ state: inout State) throws(Refusal) {
-        guard state.isLeading, terms.epoch ?? state.leadership.epoch == state.leadership.epoch
-        else { throw notLeading }
+    /// Refuses an append that this replica may not take.
+    func check(_ terms: AppendTerms, _ state: inout State) throws(Refusal) {
+        guard state.machine.isLeading,
+            terms.generation == nil || terms.generation == state.machine.generation
+        else { throw notLeading(state.machine.phase) }
         switch terms.transaction {
         case .plain: break
-        case .within(let write): try check(write, state.verifications)
+        case .within(let write): try check(write, state.verifications, state.log)
         // The last epoch cannot be raised (KAFKA-20090).
         case .marker(let marker) where marker.raisesEpoch && marker.writer.epoch.rawValue < .max:
-            if try knownProducer(marker.writer.id) != marker.writer.inTransaction { return }
+            let known = try knownProducer(marker.writer.id, in: state.log)
+            if known != marker.writer.inTransaction { return }
             throw Refusal(
                 .invalidProducerEpoch,
                 "a marker of epoch \(marker.writer.epoch) is older than the transaction in \(id)")
@@ -193,11 +196,11 @@ extension Partition {
     }
 
     private func check(
-        _ write: TransactionalWrite, _ verifications: Verifications
+        _ write: TransactionalWrite, _ verifications: Verifications, _ log: Log
     ) throws(Refusal) {
         if case .unneeded = write.proof { return }
-        let known = try knownProducer(write.writer.id)
-        // The log has the better word for one that is fenced.
+        let known = try knownProducer(write.writer.id, in: log)
+        // The log refuses a fenced producer with a more exact error.
         if known == write.writer.inTransaction || write.writer.isFenced(by: known) { return }
         if case .verified(let token) = write.proof, verifications.isOutdated(token) {
             throw Refusal(.notLeaderOrFollower, "\(id) must verify the transaction again")

@@ -1,56 +1,56 @@
-package import ApusMetadata
+internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
 internal import LogCore
-internal import Synchronization
 
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
 /// Works on what changed and on nothing else.
 ///
-/// `apply` and `retry` are called by one thread at a time; they do file work and may take a while.
-/// Requests meanwhile go on with the view before.
+/// `apply`, `retry` and `replaceLog` are called by `Publication`, one at a time. They do file work, and requests
+/// use the previous view meanwhile.
 package final class PartitionSet: Sendable {
-    private let node: BrokerID
-    private let storage: Storage
+    package let view: CurrentView
+    let storage: Storage
+    let control: ControlLoop
     /// As the broker was started.
     private let configuration: BrokerConfiguration
-    private let world: World
     private let traffic: TrafficTotals?
     private let context: PartitionContext
-    private let fetchers: FetcherSet
-    package let view: CurrentView
+
+    private var node: BrokerID { context.node }
+    private var world: World { storage.world }
 
     /// Starts without partitions.
     ///
-    /// - Parameter traffic: nil where nobody asks what goes through.
+    /// - Parameters:
+    ///   - epoch: of this process's registration. The one in the metadata may be a successor's.
+    ///   - traffic: nil without metrics.
     package init(
-        node: BrokerID, storage: Storage, configuration: BrokerConfiguration, world: World,
-        network: PeerNetwork, clusterID: String, context: PartitionContext,
-        traffic: TrafficTotals? = nil
+        _ configuration: BrokerConfiguration, epoch: BrokerEpoch, storage: Storage,
+        cluster: any ClusterControl, network: PeerNetwork, traffic: TrafficTotals? = nil
     ) {
-        self.context = context
-        self.node = node
+        let (node, world) = (configuration.nodeID, storage.world)
         self.storage = storage
         self.configuration = configuration
-        self.world = world
         self.traffic = traffic
         view = CurrentView(
             ClusterView(
-                image: MetadataImage(clusterID: clusterID), settings: configuration,
+                image: MetadataImage(clusterID: storage.clusterID), settings: configuration,
                 replicas: LocalReplicas()))
-        fetchers = FetcherSet(
-            own: node, epoch: context.epoch, listener: configuration.interBrokerListenerName,
-            view: view,
-            network: network,
-            world: world)
+        control = ControlLoop(
+            node: node, epoch: epoch, cluster: cluster, view: view, network: network, world: world)
+        context = PartitionContext(
+            node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
+            life: { cluster.life(of: $0) }, propose: control.propose, warn: { world.log(.warn, $0) }
+        )
     }
 
     /// Publishes a view of `image`. When it returns, requests see it.
     ///
     /// - Parameter changes: how `image` differs from the one before.
-    package func apply(_ image: MetadataImage, _ changes: MetadataChanges) {
+    func apply(_ image: MetadataImage, _ changes: MetadataChanges) {
         let before = view.now
         var replicas = before.replicas
         let isStart = before.image.provenance == .none
@@ -74,7 +74,7 @@ package final class PartitionSet: Sendable {
         // Before anybody can delete one of them.
         if isStart { storage.noteAdoptions(image) }
         view.publish(ClusterView(image: image, settings: settings, replicas: replicas))
-        for partition in deleted { partition.end() }
+        for partition in deleted { partition.step(.retired(isDeleted: true)) }
         follow(topics, without: deleted + moved)
         // Last, as nobody reads or fills them any more.
         storage.deleteMoved(
@@ -92,7 +92,7 @@ package final class PartitionSet: Sendable {
     /// Follows the leaders of the topics' partitions as they are now.
     private func follow(_ topics: [TopicImage], without removed: [Partition] = []) {
         let partitions = topics.flatMap { view.now.partitions(of: $0.name).compactMap { $0 } }
-        fetchers.update(partitions, removed: removed.map(\.id))
+        control.follow(partitions, without: removed.map(\.id))
     }
 
     /// Proposes that replicas leave the in-sync sets of this broker's partitions that lag for too long.
@@ -113,15 +113,12 @@ package final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
-    /// As `FetcherSet.pause`.
-    func pauseFetching(_ ids: Set<TopicPartition>) { fetchers.pause(ids) }
-
-    /// Copies nothing more from other brokers.
-    package func stop() { fetchers.stop() }
+    /// Ends fetching, proposals, reports and moves.
+    package func stop() { control.stop() }
 
     /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
     /// anew that are damaged, where others have the records. Returns whether there were any.
-    package func retry() -> Bool {
+    func retry() -> Bool {
         let isRenewed = renewDamaged()
         return reopen() || isRenewed
     }
@@ -131,13 +128,11 @@ package final class PartitionSet: Sendable {
         var isRenewed = false
         for topic in now.image.topicsByName {
             for partition in now.partitions(of: topic.name) {
-                guard let partition,
-                    partition.log.isDamaged || storage.directoryID(of: partition.log) == nil,
+                guard let partition, case let log = partition.currentLog,
+                    log.isDamaged || storage.directoryID(of: log) == nil,
                     let image = now.image.partition(partition.id), canBeFilled(image)
                 else { continue }
-                replaceLog(of: partition) {
-                    storage.renew(partition.log, now.settings) ?? partition.log
-                }
+                replaceLog(of: partition) { storage.renew($0, now.settings) ?? $0 }
                 isRenewed = true
             }
         }
@@ -168,28 +163,12 @@ package final class PartitionSet: Sendable {
         return true
     }
 
-    /// Has a partition go on with another log of the same records. It takes no requests meanwhile. Nothing
-    /// happens where it is not served any more, or its log is being cut.
-    ///
-    /// - Parameter next: gives the log, or the present one.
-    func replaceLog(of partition: Partition, by next: () -> Log) {
-        let before = view.now
-        let held = before.partitions(of: partition.id.topic)
-        guard let index = held.firstIndex(where: { $0 === partition }),
-            let legacy = partition.retire()
-        else { return }
-        let new = Partition(
-            id: partition.id, topicID: partition.topicID, log: next(),
-            leadership: legacy.leadership, role: legacy.role, verifications: legacy.verifications,
-            configuration: partition.configuration, context: context, meter: partition.meter)
-        var replicas = before.replicas
-        replicas.partitions.update(partition.id.topic) { $0[index] = new }
-        view.publish(
-            ClusterView(image: before.image, settings: before.settings, replicas: replicas))
-        new.proposeAgain()
-        fetchers.update([new], removed: [partition.id])
-        if let place = storage.directoryID(of: new.log) {
-            context.place([place: [(partition.topicID, partition.id.partition)]])
+    /// As `Partition.replaceLog`. Afterwards the replica fetches again, and the controller learns where it is.
+    func replaceLog(of partition: Partition, by next: (Log) -> Log) {
+        guard partition.replaceLog(by: next) else { return }
+        control.follow([partition])
+        if let place = storage.directoryID(of: partition.currentLog) {
+            control.report([place: [(partition.topicID, partition.id.partition)]])
         }
     }
 
@@ -215,8 +194,7 @@ package final class PartitionSet: Sendable {
             let id = TopicPartition(topic: topic.name, partition: partition.index)
             if replicas.problems[id] != nil { replicas.problems[id] = nil }
             guard position < served.count, let old = served[position] else { continue }
-            // Who waits here hears that others lead.
-            old.use(Partition.Leadership(partition))
+            old.step(.retired(isDeleted: false))
             replicas.partitions.update(topic.name) { $0[position] = nil }
             moved.append(old)
         }
@@ -261,7 +239,7 @@ package final class PartitionSet: Sendable {
             case .failure(let problem): note(problem, of: id, in: &replicas)
             }
         }
-        if !places.isEmpty { context.place(places) }
+        if !places.isEmpty { control.report(places) }
     }
 
     /// Returns the topic's replicas that have no partition yet.
@@ -275,14 +253,9 @@ package final class PartitionSet: Sendable {
         var missing: [Missing] = []
         for (position, partition) in topic.partitions.enumerated() {
             if let known = served[position] {
-                // A log that is told something is looked at by the next housekeeping. Before the in-sync set, so that
-                // no smaller one is enough by an earlier min.insync.replicas.
-                if known.configuration != configuration
-                    || known.log.configuration != logConfiguration
-                {
-                    known.use(configuration, broker: settings)
-                }
-                known.use(Partition.Leadership(partition))
+                // Settings first, so that an earlier min.insync.replicas accepts no smaller in-sync set.
+                known.configure(configuration, log: logConfiguration)
+                known.apply(Leadership(partition))
             } else if let directory = partition.directory(on: node) {
                 let replica = Replica(
                     partition: TopicPartition(topic: topic.name, partition: partition.index),
@@ -302,7 +275,7 @@ package final class PartitionSet: Sendable {
     ) -> Partition {
         Partition(
             id: replica.partition, topicID: replica.topicID, log: log,
-            leadership: Partition.Leadership(image),
+            leadership: Leadership(image),
             configuration: configuration, context: context, meter: traffic?.makeMeter())
     }
 

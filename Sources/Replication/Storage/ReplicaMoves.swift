@@ -1,220 +1,210 @@
+internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
 package import ApusWireProtocol
 package import LogCore
-internal import Synchronization
 
-/// Moves replicas from one log directory of this broker to another (AlterReplicaLogDirs, KIP-113).
+/// Moves replicas between this broker's log directories, one at a time (AlterReplicaLogDirs, KIP-113).
 ///
-/// States of a move: *waiting* for those before it; *copying*, while the replica is used as ever; *closing*:
-/// for a moment the partition takes no requests, the rest is copied, and the copy takes the log's place. A
-/// move that is asked for again with the replica's present directory is given up. A restart gives up all.
+/// States of a move: *waiting* for those before it; *copying* on the cleaning lane, while the replica is in use;
+/// *switching* on the publication lane, where the partition takes no requests, the rest is copied, and the copy
+/// replaces the log. A request for another directory cancels a replica's move, and a restart cancels all.
 ///
-/// Callable from any thread.
+/// Callable from any thread. The control loop owns the queue.
 package final class ReplicaMoves: Sendable {
     private struct Move: Sendable {
+        let partition: Partition
         let target: LogDirectory
-        /// Set while it copies.
-        var copy: Log?
+        /// Ends when the move is cancelled.
+        let scope: Scope
     }
-    private struct State {
-        var moves: [TopicPartition: Move] = [:]
-        var waiting = Queue<TopicPartition>()
-        var isRunning = false
+    private final class Schedule {
+        var targets: [TopicPartition: LogDirectory] = [:]
+        var order = Queue<TopicPartition>()
+        var running: Move?
     }
-    private enum Failure: Error, CustomStringConvertible {
-        case log(LogError)
-        case reading(LogReadError)
-        case isUnwanted
-        case isCut
-
-        var description: String {
-            switch self {
-            case .log(let error): "\(error)"
-            case .reading(let error): "\(error)"
-            case .isUnwanted: "the move was cancelled"
-            case .isCut: "the copied records were repeatedly truncated"
-            }
-        }
+    private enum Failure: Error {
+        case cancelled
+        /// Records that were copied may be gone from the source.
+        case truncated
+        case failed(String)
     }
+    private typealias Completion = @Sendable (Failure?) -> Void
 
     /// Read at a time.
     private static let pieceBytes = 1 << 20
-    /// So often a log is copied from its start before it is given up.
+    /// How often a log is copied from its start before the move fails.
     private static let attempts = 3
-    /// So often what has come meanwhile is copied while the partition is in use, if it takes longer than a
-    /// moment (in milliseconds).
-    private static let (passes, moment): (Int, Int64) = (50, 500)
+    /// Copying repeats, at most `passes` times, until a pass takes less than `passMilliseconds`.
+    private static let (passes, passMilliseconds): (Int, Int64) = (50, 500)
+    private static let laneIsFull = Failure.failed("the background queue is full")
 
     private let storage: Storage
     private let view: CurrentView
     private let publication: Publication
-    private let state = Mutex(State())
-    private let isStopped = Atomic<Bool>(false)
+    private let schedule: LoopBound<Schedule>
+    /// What the running move shows to other threads.
+    private let shown = Guarded<(directory: LogDirectory, copy: Log)?>(nil)
     private var world: World { storage.world }
 
     package init(storage: Storage, view: CurrentView, publication: Publication) {
         self.storage = storage
         self.view = view
         self.publication = publication
+        schedule = LoopBound(Schedule(), on: publication.scope.loop)
     }
 
-    /// A copy that is being filled, for who asks how far it is.
-    package struct Unfinished: Sendable {
-        package let partition: TopicPartition
-        package let directory: LogDirectory
-        package let copy: Log
+    /// The copy that is being filled in the directory, if there is one.
+    package func futureLog(in directory: LogDirectory) -> Log? {
+        shown.withLock { $0?.directory === directory ? $0?.copy : nil }
     }
 
-    package var unfinished: [Unfinished] {
-        state.withLock { state in
-            state.moves.sorted { $0.key < $1.key }.compactMap { id, move in
-                move.copy.map { Unfinished(partition: id, directory: move.target, copy: $0) }
-            }
-        }
-    }
+    /// Whether the replica is being copied.
+    func isMoving(_ id: TopicPartition) -> Bool { shown.withLock { $0?.copy.topicPartition == id } }
 
-    func isMoving(_ id: TopicPartition) -> Bool { state.withLock { $0.moves[id] != nil } }
-
-    /// Moves under way end at their next look.
-    package func stop() { isStopped.store(true, ordering: .relaxed) }
-
-    /// Begins to move a replica to the log directory at `path`.
+    /// Starts to move a replica to the log directory at `path`.
     package func begin(_ id: TopicPartition, to path: String) -> ErrorCode {
-        let targets = storage.partitionPlaces(view.now.settings).map { storage.directories[$0] }
+        let now = view.now
+        let targets = storage.partitionPlaces(now.settings).map { storage.directories[$0] }
         guard let target = targets.first(where: { $0.path == path }) else {
-            let isUnusable = storage.unusableDirectories.contains(path)
-            return isUnusable ? .kafkaStorageError : .logDirNotFound
+            return storage.unusableDirectories.contains(path) ? .kafkaStorageError : .logDirNotFound
         }
         if target.isOffline { return .kafkaStorageError }
-        guard let partition = partition(id) else { return .replicaNotAvailable }
-        let isCordoned = view.now.settings.cordonedDirectories.contains { $0 == path || $0 == "*" }
+        if partition(id) == nil { return .replicaNotAvailable }
+        let isCordoned = now.settings.cordonedDirectories.contains { $0 == path || $0 == "*" }
         if isCordoned, target.log(id) == nil { return .invalidReplicaAssignment }
-        let mustRun = state.withLock { state in
-            if target.log(id)?.topicID == partition.topicID {
-                state.moves[id] = nil
-                return false
-            }
-            if state.moves[id]?.target === target { return false }
-            state.moves[id] = Move(target: target)
-            state.waiting.append(id)
-            defer { state.isRunning = true }
-            return !state.isRunning
-        }
-        if mustRun, !world.background.submit(to: .cleaning, { [self] in run() }) {
-            state.withLock { $0 = State() }
-            return .kafkaStorageError
-        }
+        publication.scope.execute { [self] in enqueue(id, for: target) }
         return .noError
     }
 
     private func partition(_ id: TopicPartition) -> Partition? {
-        let held = view.now.partitions(of: id.topic)
-        let index = Int(id.partition.rawValue)
-        return held.indices.contains(index) ? held[index] : nil
+        try? view.now.replica(id.topic, id.partition.rawValue)
     }
 
-    // MARK: On a background thread
+    // MARK: On the control loop
 
-    private func run() {
-        while let (id, target) = next() {
-            do throws(Failure) {
-                try move(id, to: target)
-                world.log(.info, "replica \(id) has moved to \(target.path)")
-            } catch .isUnwanted {
-                world.log(.info, "replica \(id) stays where it is")
-            } catch {
-                world.log(.error, "replica \(id) cannot be moved to \(target.path): \(error)")
-            }
-            state.withLock { state in
-                // Another directory may have been asked for.
-                if state.moves[id]?.target === target { state.moves[id] = nil }
-            }
+    private func enqueue(_ id: TopicPartition, for target: LogDirectory) {
+        let schedule = schedule.value
+        if let move = schedule.running, move.partition.id == id, move.scope.isOpen {
+            if move.target === target { return }
+            move.scope.end()
+        }
+        if schedule.targets.updateValue(target, forKey: id) == nil { schedule.order.append(id) }
+        startNext()
+    }
+
+    private func startNext() {
+        let schedule = schedule.value
+        while schedule.running == nil, let id = schedule.order.popFirst() {
+            guard let target = schedule.targets.removeValue(forKey: id),
+                let partition = partition(id),
+                target.log(id)?.topicID != partition.topicID
+            else { continue }
+            let move = Move(
+                partition: partition, target: target, scope: publication.scope.makeChild())
+            schedule.running = move
+            start(move, attempt: 1)
         }
     }
 
-    private func next() -> (TopicPartition, LogDirectory)? {
-        state.withLock { state in
-            while !isStopped.load(ordering: .relaxed), let id = state.waiting.popFirst() {
-                if let move = state.moves[id] { return (id, move.target) }
+    private func start(_ move: Move, attempt: Int) {
+        let done: Completion = publication.scope.callback { [self] failure in
+            let (id, path) = (move.partition.id, move.target.path)
+            switch failure {
+            case nil: world.log(.info, "replica \(id) has moved to \(path)")
+            case .cancelled: world.log(.info, "replica \(id) stays where it is")
+            case .truncated where attempt < Self.attempts: return start(move, attempt: attempt + 1)
+            case .truncated:
+                world.log(
+                    .error,
+                    "replica \(id) cannot be moved to \(path): the copied records were repeatedly truncated"
+                )
+            case .failed(let reason):
+                world.log(.error, "replica \(id) cannot be moved to \(path): \(reason)")
             }
-            state.isRunning = false
-            return nil
+            move.scope.end()
+            schedule.value.running = nil
+            startNext()
+        }
+        if !world.background.submit(to: .cleaning, { [self] in run(move, done) }) {
+            done(Self.laneIsFull)
         }
     }
 
-    private func isWanted(_ id: TopicPartition, in target: LogDirectory) -> Bool {
-        !isStopped.load(ordering: .relaxed)
-            && state.withLock { $0.moves[id]?.target === target }
-    }
+    // MARK: In the background
 
-    private func move(_ id: TopicPartition, to target: LogDirectory) throws(Failure) {
-        for _ in 0..<Self.attempts {
-            guard let partition = partition(id) else { throw .isUnwanted }
-            let copy: Log
-            do throws(LogError) {
-                copy = try target.makeCopy(
-                    LogDirectory.NewLog(
-                        partition: id, topicID: partition.topicID,
-                        configuration: partition.log.configuration))
-            } catch {
-                throw .log(error)
-            }
-            state.withLock { $0.moves[id]?.copy = copy }
-            do throws(Failure) {
-                return try move(partition, by: copy, to: target)
-            } catch {
-                target.discard(copy)
-                guard case .isCut = error else { throw error }
-            }
+    /// One attempt, up to the switch.
+    private func run(_ move: Move, _ done: @escaping Completion) {
+        guard move.scope.isOpen, partition(move.partition.id) === move.partition else {
+            return done(.cancelled)
         }
-        throw .isCut
-    }
-
-    private func move(
-        _ partition: Partition, by copy: Log, to target: LogDirectory
-    ) throws(Failure) {
-        let source = partition.log
-        let cutCount = try Self.attempt { () throws(LogError) in try source.cutCount }
-        // What takes long is done while the partition is in use, until what has come meanwhile takes a
-        // moment: then the partition, and all that the metadata asks for, has to wait.
-        for _ in 0..<Self.passes {
-            let end = world.clock.monotonic().adding(milliseconds: Self.moment)
-            try fill(copy, from: source, for: target)
-            try Self.attempt { () throws(LogError) in try copy.flush() }
-            if world.clock.monotonic() < end { break }
+        let source = move.partition.currentLog
+        let copy: Log
+        do throws(LogError) {
+            copy = try move.target.makeCopy(
+                LogDirectory.NewLog(
+                    partition: move.partition.id, topicID: move.partition.topicID,
+                    configuration: source.configuration))
+        } catch {
+            return done(.failed("\(error)"))
         }
-        // So it stays where the log is being cut now. The next attempt notices a partition that has gone.
-        var result = Result<Void, Failure>.failure(.isCut)
-        publication.replaceLog(of: partition) { [self] in
-            do throws(Failure) {
-                try fill(copy, from: source, for: target)
-                let (count, end) = try Self.attempt { () throws(LogError) in
-                    (try source.cutCount, try source.logEndOffset)
-                }
-                guard count == cutCount else { throw .isCut }
-                let log = try Self.attempt { () throws(LogError) in
-                    guard try copy.logEndOffset == end else {
-                        throw .unexpectedEndOffset(expected: end, actual: try copy.logEndOffset)
+        shown.withLock { $0 = (move.target, copy) }
+        let finish: Completion = { [self] failure in
+            if failure != nil { move.target.discard(copy) }
+            shown.withLock { $0 = nil }
+            done(failure)
+        }
+        do throws(Failure) {
+            let truncations = try Self.attempt { () throws(LogError) in try source.cutCount }
+            for _ in 0..<Self.passes {
+                let end = world.clock.monotonic().adding(milliseconds: Self.passMilliseconds)
+                try fill(copy, from: source, move)
+                try Self.attempt { () throws(LogError) in try copy.flush() }
+                if world.clock.monotonic() < end { break }
+            }
+            let isTaken = publication.submit { [self] partitions in
+                // This stands if the log is being truncated, or was replaced or retired meanwhile.
+                var failure: Failure? = .truncated
+                partitions.replaceLog(of: move.partition) { current in
+                    guard current === source else { return current }
+                    do throws(Failure) {
+                        let log = try complete(copy, of: source, after: truncations, move)
+                        failure = nil
+                        return log
+                    } catch {
+                        failure = error
+                        return source
                     }
-                    return try target.adopt(copy, of: source)
                 }
-                storage.deleteLog(partition.id, of: partition.topicID, except: target)
-                result = .success(())
-                return log
-            } catch {
-                result = .failure(error)
-                return source
+                finish(failure)
             }
+            if !isTaken { throw Self.laneIsFull }
+        } catch {
+            finish(error)
         }
-        try result.get()
     }
 
-    /// Copies what is not there yet, batch by batch, each proven to be what was written.
-    private func fill(
-        _ copy: Log, from source: Log, for target: LogDirectory
-    ) throws(Failure) {
+    /// Copies the rest, makes the copy the replica's log, and deletes the source. Nobody changes that meanwhile.
+    ///
+    /// - Parameter truncations: how many the source had seen when copying began.
+    private func complete(
+        _ copy: Log, of source: Log, after truncations: Int, _ move: Move
+    ) throws(Failure) -> Log {
+        try fill(copy, from: source, move)
+        let count = try Self.attempt { () throws(LogError) in try source.cutCount }
+        guard count == truncations else { throw .truncated }
+        let log = try Self.attempt { () throws(LogError) in
+            let (end, copied) = (try source.logEndOffset, try copy.logEndOffset)
+            guard copied == end else { throw .unexpectedEndOffset(expected: end, actual: copied) }
+            return try move.target.adopt(copy, of: source)
+        }
+        storage.deleteLog(move.partition.id, of: move.partition.topicID, except: move.target)
+        return log
+    }
+
+    /// Copies the missing batches, and verifies each one's checksum.
+    private func fill(_ copy: Log, from source: Log, _ move: Move) throws(Failure) {
         let (range, isNew) = try Self.attempt { () throws(LogError) in
             let (copied, end) = (try copy.extent, try source.logEndOffset)
             let start = max(copied.endOffset, try source.logStartOffset)
@@ -223,15 +213,14 @@ package final class ReplicaMoves: Sendable {
         var first = isNew
         var batches = LogBatches(of: source, in: range, pieceBytes: Self.pieceBytes)
         while true {
-            guard isWanted(source.topicPartition, in: target) else { throw .isUnwanted }
+            guard move.scope.isOpen else { throw .cancelled }
             let batch: RecordBatch?
             do throws(LogReadError) { batch = try batches.nextBatch() } catch {
-                throw .reading(error)
+                throw .failed("\(error)")
             }
-            let isFirst = first
-            first = false
+            let isFirst = exchange(&first, with: false)
             try Self.attempt { () throws(LogError) in
-                // The source may begin later than at 0, with or without records.
+                // The source may start later than at 0, with or without records.
                 let start = batch?.header.baseOffset ?? range.upperBound
                 if isFirst, start > .zero { try copy.truncateFully(startingAt: start) }
                 if let batch { try copy.appendAsFollower(batch.bytes) }
@@ -240,9 +229,9 @@ package final class ReplicaMoves: Sendable {
         }
     }
 
-    private static func attempt<Value>(
-        _ body: () throws(LogError) -> Value
-    ) throws(Failure) -> Value {
-        do throws(LogError) { return try body() } catch { throw .log(error) }
+    private static func attempt<Value>(_ body: () throws(LogError) -> Value) throws(Failure)
+        -> Value
+    {
+        do throws(LogError) { return try body() } catch { throw .failed("\(error)") }
     }
 }

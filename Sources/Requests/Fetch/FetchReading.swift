@@ -41,7 +41,6 @@ struct FetchReading: Sendable {
                 let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
                 let partition = try partition(topic, target, in: cluster)
                 source = partition
-                try partition.check(currentLeaderEpoch: target.currentLeaderEpoch)
                 let nearer = nearerReplica(of: partition, target, in: cluster)
                 let isFirst = outcome.byteCount == 0 && !outcome.isChecking
                 var (read, checkingCount) = try readChecked(
@@ -121,13 +120,14 @@ struct FetchReading: Sendable {
         isNews: Bool = false
     ) throws(Refusal) -> PartitionSlice {
         let maxBytes = min(max(target.maxBytes, 0), room)
+        let epoch = LeaderEpoch(target.currentLeaderEpoch)
         guard let follower else {
             return try partition.read(
-                from: target.fetchOffset, isolation: isolation, maxBytes: maxBytes,
+                from: target.fetchOffset, in: epoch, isolation: isolation, maxBytes: maxBytes,
                 minOneBatch: minOneBatch)
         }
         return try partition.read(
-            by: follower, in: LeaderEpoch(target.currentLeaderEpoch), from: target.fetchOffset,
+            by: follower, in: epoch, from: target.fetchOffset,
             lastEpoch: target.lastEpoch,
             logStart: target.logStart, maxBytes: maxBytes, minOneBatch: minOneBatch, isNews: isNews)
     }
@@ -207,12 +207,6 @@ struct FetchOutcome {
         targets[targets.count - 1].isSettled = false
         self.data.append(data)
         sources.append(partition)
-    }
-}
-
-extension PartitionSlice {
-    fileprivate func prefix(_ count: Int) -> PartitionSlice {
-        PartitionSlice(slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted)
     }
 }
 

@@ -2,7 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// ListOffsets, versions 0 to 11.
 ///
@@ -62,15 +61,10 @@ struct ListOffsetsHandler: RequestHandler {
                         try isForAnyReplica
                         ? cluster.replica(topic.name, asked.partitionIndex)
                         : cluster.partition(topic.name, asked.partitionIndex)
-                    try partition.check(currentLeaderEpoch: asked.currentLeaderEpoch)
-                    let isolation = Isolation(level: request.isolationLevel)
-                    let isReplica =
-                        isForAnyReplica || partition.hasReplica(on: BrokerID(request.replicaId))
-                    if !isReplica, asked.timestamp >= -1 { try partition.requireKnownEnd() }
-                    let found =
-                        isReplica && asked.timestamp == -1
-                        ? try partition.logEnd
-                        : try partition.find(time: asked.timestamp, isolation)
+                    let found = try partition.listOffset(
+                        at: asked.timestamp, Isolation(level: request.isolationLevel),
+                        in: LeaderEpoch(asked.currentLeaderEpoch),
+                        for: isForAnyReplica ? nil : BrokerID(request.replicaId))
                     if let found {
                         part.offset = found.offset.rawValue
                         part.timestamp = found.timestamp.rawValue
@@ -85,65 +79,5 @@ struct ListOffsetsHandler: RequestHandler {
             response.topics.append(answer)
         }
         return response
-    }
-}
-
-/// An offset as ListOffsets answers it.
-private struct FoundOffset {
-    let offset: Offset
-    var timestamp = Timestamp.none
-    let leaderEpoch: LeaderEpoch
-
-    /// The log's start or end, which has no time.
-    init(_ offset: Offset, _ leaderEpoch: LeaderEpoch) {
-        self.offset = offset
-        self.leaderEpoch = leaderEpoch
-    }
-
-    init(_ record: TimestampedOffset) {
-        offset = record.offset
-        timestamp = record.timestamp
-        leaderEpoch = record.leaderEpoch
-    }
-}
-
-extension Partition {
-    /// What another broker is told to be the end.
-    fileprivate var logEnd: FoundOffset? {
-        get throws(Refusal) {
-            if !isLeading, isBeingCut { throw notLeading }
-            do throws(LogError) {
-                let end = try leaderLog.logEndOffset
-                return FoundOffset(end, isLeading ? leaderEpoch : try log.lastRecordEpoch)
-            } catch {
-                throw Refusal(error)
-            }
-        }
-    }
-
-    /// What ListOffsets' special times and real times stand for; nil where there is no such record.
-    fileprivate func find(
-        time: Int64, _ isolation: Isolation
-    ) throws(Refusal) -> FoundOffset? {
-        do throws(LogError) {
-            let log = try leaderLog
-            switch time {
-            case -1:
-                return FoundOffset(try end(isolation), leaderEpoch)
-            case -2, -4:
-                let start = try log.logStartOffset
-                return FoundOffset(start, try log.leaderEpoch(of: start))
-            case ..<(-3):
-                return nil
-            default:
-                let found =
-                    time == -3
-                    ? try log.maxTimestamp() : try log.offset(forTimestamp: Timestamp(time))
-                guard let found, found.offset < (try end(isolation)) else { return nil }
-                return FoundOffset(found)
-            }
-        } catch {
-            throw Refusal(error)
-        }
     }
 }

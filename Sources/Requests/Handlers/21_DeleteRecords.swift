@@ -43,8 +43,7 @@ struct DeleteRecordsHandler: RequestHandler {
                     guard asked.offset >= -1 else {
                         throw Refusal(.offsetOutOfRange, "cannot delete up to \(asked.offset)")
                     }
-                    let epoch = partition.leaderEpoch
-                    let start = try partition.deleteRecords(before: Offset(asked.offset))
+                    let (start, epoch) = try partition.deleteRecords(before: Offset(asked.offset))
                     part.lowWatermark = start.rawValue
                     waits.append(
                         Wait(

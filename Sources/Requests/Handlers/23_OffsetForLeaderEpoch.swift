@@ -25,8 +25,10 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
                 part.partition = asked.partition
                 do throws(Refusal) {
                     let partition = try cluster.partition(topic.topic, asked.partition)
-                    try partition.check(currentLeaderEpoch: asked.currentLeaderEpoch)
-                    if let end = try partition.end(of: LeaderEpoch(asked.leaderEpoch)) {
+                    let end = try partition.end(
+                        of: LeaderEpoch(asked.leaderEpoch),
+                        in: LeaderEpoch(asked.currentLeaderEpoch))
+                    if let end {
                         part.leaderEpoch = end.epoch.rawValue
                         part.endOffset = end.endOffset.rawValue
                     }
@@ -38,15 +40,5 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
             response.topics.append(answer)
         }
         call.answer(response)
-    }
-}
-
-extension Partition {
-    fileprivate func end(of epoch: LeaderEpoch) throws(Refusal) -> EpochEnd? {
-        do throws(LogError) {
-            return try leaderLog.endOffset(forEpoch: epoch)
-        } catch {
-            throw Refusal(error)
-        }
     }
 }

@@ -45,7 +45,7 @@ struct DescribeLogDirsHandler: RequestHandler {
                 continue
             }
             result.truncatedTails = directory.truncatedTails
-            let copies = moves.unfinished.filter { $0.directory === directory }.map(\.copy)
+            let copies = moves.futureLog(in: directory).map { [$0] } ?? []
             for log in directory.logs + copies
             where log.topicPartition != MetadataLog.partition
                 && asked?.contains(log.topicPartition) != false

@@ -23,7 +23,7 @@ struct DescribeProducersHandler: RequestHandler {
                 part.partitionIndex = index
                 do throws(Refusal) {
                     let partition = try cluster.replica(topic.name, index)
-                    part.activeProducers = try partition.rememberedProducers().map { known in
+                    part.activeProducers = try partition.producers().map { known in
                         var state = DescribeProducersResponse.ProducerState()
                         state.producerId = known.id.rawValue
                         state.producerEpoch = Int32(known.epoch.rawValue)
@@ -42,15 +42,5 @@ struct DescribeProducersHandler: RequestHandler {
             response.topics.append(answer)
         }
         call.answer(response)
-    }
-}
-
-extension Partition {
-    fileprivate func rememberedProducers() throws(Refusal) -> [ProducerDescription] {
-        do throws(LogError) {
-            return try log.producerStates
-        } catch {
-            throw Refusal(error)
-        }
     }
 }

@@ -68,8 +68,8 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     }
 
     private let partition: Partition
-    /// The leader epoch in which the shard is led here.
-    private let epoch: LeaderEpoch
+    /// The one in which the shard is led here.
+    private let generation: ReplicaGeneration
     private let steps: StepQueue
     private let loader: ShardLoader<Shard>
     private let compression: Compression
@@ -99,13 +99,13 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     private var lastStep = MonotonicTime(nanoseconds: .min)
 
     init(
-        of partition: Partition, in epoch: LeaderEpoch, _ loader: ShardLoader<Shard>,
+        of partition: Partition, in generation: ReplicaGeneration, _ loader: ShardLoader<Shard>,
         steps: StepQueue, compression: Compression, cluster: MetadataImage,
         handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.loader = loader
         self.partition = partition
-        self.epoch = epoch
+        self.generation = generation
         self.steps = steps
         self.cluster = cluster
         self.compression = compression
@@ -162,13 +162,14 @@ extension ShardDriver where Shard: ~Copyable {
 
     private func load() {
         absence = .loading
-        let job: @Sendable () -> Result<LoadedShard<Shard>, LogReadError> = { [loader, cluster] in
-            Result { () throws(LogReadError) in try loader.load(in: cluster) }
-        }
-        if !partition.isBeingCut,
-            scope.submit(to: .loading, of: world.background, job, then: loaded)
-        {
-            return
+        // There is no log while a truncation of the last leader epoch is still under way.
+        if let log = partition.log(leadingIn: generation) {
+            let isAccepted = scope.submit(to: .loading, of: world.background) { [loader, cluster] in
+                Result { () throws(LogReadError) in try loader.load(log, in: cluster) }
+            } then: { [self] in
+                loaded($0, from: log)
+            }
+            if isAccepted { return }
         }
         scope.schedule(after: 100) { [self] in load() }
     }
@@ -180,13 +181,13 @@ extension ShardDriver where Shard: ~Copyable {
         for request in requests { request() }
     }
 
-    private func loaded(_ result: Result<LoadedShard<Shard>, LogReadError>) {
+    private func loaded(_ result: Result<LoadedShard<Shard>, LogReadError>, from log: Log) {
         switch result {
         case .success(let loaded):
             do throws(LogError) {
                 // What was read last may not be committed yet, and may be lost with this leader: no
                 // answer and no marker goes out before.
-                let end = try partition.log.logEndOffset
+                let end = try log.logEndOffset
                 answers.appended(upTo: end, mustFlush: false)
                 orders.appended(upTo: end, mustFlush: false)
             } catch {
@@ -196,7 +197,9 @@ extension ShardDriver where Shard: ~Copyable {
             // It may have changed meanwhile.
             shard?.cluster = cluster
             let driver = LoopBound(self, alreadyOn: steps)
-            lease = ShardLease(driver, on: steps, in: scope, epoch: epoch, handleOrder: handleOrder)
+            lease = ShardLease(
+                driver, on: steps, in: scope, epoch: generation.leaderEpoch,
+                handleOrder: handleOrder)
             // Created once, because each append wakes the watcher.
             let job: StepQueue.Job = { driver.hotValue.sendCommitted() }
             let watcher = Watcher { [steps] in steps.run(job) }
@@ -241,7 +244,7 @@ extension ShardDriver where Shard: ~Copyable {
     private func saveLater() {
         scope.schedule(after: saveMilliseconds) { [self] in
             let isAccepted = scope.submit(to: .loading, of: world.background) { [partition] in
-                Result { () throws(LogError) in try partition.log.flush() }
+                Result { () throws(LogError) in try partition.flush() }
             } then: { [self] in
                 saved($0)
             }
@@ -325,14 +328,14 @@ extension ShardDriver where Shard: ~Copyable {
         }
     }
 
-    /// Appends in the shard's own leader epoch: the log may be led here in a later one already, and
+    /// Appends in the shard's own generation: the log may be led here in a later one already, and
     /// what others wrote between them is not known to this shard.
     private func append(
         _ batch: Bytes, _ transaction: AppendTerms.Transaction
     ) throws(Refusal) -> AppendResult {
         let result = try partition.append(
             batch, acks: -1, now: world.clock.wall(),
-            on: AppendTerms(epoch: epoch, transaction: transaction))
+            on: AppendTerms(generation: generation, transaction: transaction))
         let end = result.lastOffset.advanced(by: 1)
         answers.appended(upTo: end, mustFlush: result.isFlushDue)
         orders.appended(upTo: end, mustFlush: result.isFlushDue)
@@ -374,7 +377,7 @@ extension ShardDriver where Shard: ~Copyable {
     private func sendCommitted() {
         if answers.isEmpty && orders.isEmpty { return }
         // Once another broker leads, other records may be committed at the same offsets.
-        if let committed = partition.highWatermark(leadingIn: epoch) {
+        if let committed = partition.highWatermark(leadingIn: generation) {
             answers.note(committed: committed)
             orders.note(committed: committed)
             deliver()

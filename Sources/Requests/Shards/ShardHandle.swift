@@ -11,8 +11,8 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
     typealias Step = ShardDriver<Shard>.Step
 
     let partition: Partition
-    /// The leader epoch in which the shard is led here.
-    let epoch: LeaderEpoch
+    /// The one in which the shard is led here.
+    let generation: ReplicaGeneration
     private let steps: StepQueue
     private let driver: LoopBound<ShardDriver<Shard>>
 
@@ -22,11 +22,11 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
         handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.partition = partition
-        epoch = partition.leaderEpoch
+        generation = partition.generation
         self.steps = steps
         driver = LoopBound(
             ShardDriver(
-                of: partition, in: epoch, loader, steps: steps, compression: compression,
+                of: partition, in: generation, loader, steps: steps, compression: compression,
                 cluster: cluster, handleOrder: handleOrder), on: steps)
     }
 

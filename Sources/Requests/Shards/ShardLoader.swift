@@ -23,7 +23,6 @@ package final class LoadedShard<Shard: CoordinatorShard & ~Copyable>: Sendable {
 
 /// Reads a shard's state from its partition. Blocks; for a background thread.
 package struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
-    package let log: Log
     package let world: World
     /// How much is read at once; a larger batch is read alone.
     package let pieceBytes: Int
@@ -33,10 +32,9 @@ package struct ShardLoader<Shard: CoordinatorShard & ~Copyable>: Sendable {
     var reportDamage: @Sendable (Offset) -> Void = { _ in }
 
     package init(
-        log: Log, world: World, pieceBytes: Int, make: @escaping @Sendable (MetadataImage) -> Shard,
+        world: World, pieceBytes: Int, make: @escaping @Sendable (MetadataImage) -> Shard,
         reportDamage: @escaping @Sendable (Offset) -> Void = { _ in }
     ) {
-        self.log = log
         self.world = world
         self.pieceBytes = pieceBytes
         self.make = make
@@ -56,9 +54,11 @@ extension ShardLoader where Shard: ~Copyable {
     /// Records of a type that is not known here are passed over: a later release wrote them.
     ///
     /// - Parameter cluster: the metadata as it is now.
-    package func load(in cluster: MetadataImage) throws(LogReadError) -> LoadedShard<Shard> {
+    package func load(_ log: Log, in cluster: MetadataImage) throws(LogReadError) -> LoadedShard<
+        Shard
+    > {
         let start = world.clock.monotonic()
-        let damage = try findDamage()
+        let damage = try findDamage(in: log)
         var shard = make(cluster)
         var batches = try LogBatches(of: log, pieceBytes: pieceBytes)
         var count = 0
@@ -82,7 +82,7 @@ extension ShardLoader where Shard: ~Copyable {
     }
 
     /// Checks the whole log, and asks for the repair of what is damaged. Returns the first such place.
-    private func findDamage() throws(LogReadError) -> DamagedPlace? {
+    private func findDamage(in log: Log) throws(LogReadError) -> DamagedPlace? {
         var (next, places) = (Offset.zero, [DamagedPlace]())
         do throws(LogError) {
             while places.count < damageLimit {

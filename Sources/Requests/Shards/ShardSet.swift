@@ -77,7 +77,7 @@ extension ShardSet where Shard: ~Copyable {
                 // Another leader may have written before a later epoch.
                 !led.indices.contains(Int(index))
                     || led[Int(index)] !== state.drivers[index]?.partition
-                    || led[Int(index)]?.leaderEpoch != state.drivers[index]?.epoch
+                    || led[Int(index)]?.generation != state.drivers[index]?.generation
             }
             let resigning = leaving.compactMap { state.drivers.removeValue(forKey: $0) }
             var starting: [Driver] = []
@@ -97,8 +97,7 @@ extension ShardSet where Shard: ~Copyable {
     private func makeDriver(
         of partition: Partition, on loop: any EventLoop, _ image: MetadataImage
     ) -> Driver {
-        var loader = ShardLoader(
-            log: partition.log, world: world, pieceBytes: topic.loadBytes, make: make)
+        var loader = ShardLoader(world: world, pieceBytes: topic.loadBytes, make: make)
         loader.reportDamage = { [damage] in damage?.suspect(partition, at: $0) }
         return Driver(
             of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),

@@ -34,7 +34,6 @@ package final class Broker: Sendable {
     private let partitions: PartitionSet
     private let lagCheck: LagCheck?
     private let damage: DamageWatch
-    private let moves: ReplicaMoves
     private let coordinators: Coordinators
     private let longPolls: LongPolls
     private let housekeeping: Housekeeping
@@ -101,12 +100,7 @@ package final class Broker: Sendable {
             storage: storage, member: member)
         let epoch = try Self.register(registration, network)
         let partitions = PartitionSet(
-            node: configuration.nodeID, storage: storage, configuration: configuration,
-            world: world, network: peers, clusterID: clusterID,
-            context: PartitionContext(
-                node: configuration.nodeID, epoch: epoch,
-                maxLag: configuration.replicaLagMilliseconds, member,
-                world),
+            configuration, epoch: epoch, storage: storage, cluster: member, network: peers,
             traffic: metrics?.meters.traffic)
         self.partitions = partitions
         damage = DamageWatch(
@@ -120,9 +114,7 @@ package final class Broker: Sendable {
             storage: storage, view: partitions.view, loop: network.loops[0],
             configuration: configuration.cleaner)
         let throttles = Throttles(connectionLimits, configuration, clock: world.clock)
-        let publication = Publication(
-            partitions: partitions, observer: coordinators, log: world.log
-        ) {
+        let publication = Publication(partitions: partitions, observer: coordinators) {
             compaction.use($0.cleaner)
             throttles.use($0)
         }
@@ -140,7 +132,7 @@ package final class Broker: Sendable {
         storage.logUnclaimed(partitions.view.now.image, node: configuration.nodeID)
 
         longPolls = LongPolls(partitions.view)
-        moves = ReplicaMoves(
+        let moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication)
         let routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
@@ -212,7 +204,6 @@ package final class Broker: Sendable {
         housekeeping.stop()
         compaction.stop()
         damage.stop()
-        moves.stop()
         lagCheck?.stop()
         partitions.stop()
         // Members that wait for a rebalance would hold up their connections.

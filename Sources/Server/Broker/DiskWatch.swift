@@ -70,7 +70,7 @@ final class DiskWatch: Sendable {
     private let storage: Storage
     private let member: MetadataMember
     private let heartbeats: Heartbeats
-    private let withdrawals: Withdrawals
+    private let withdrawals: LoopBound<Withdrawals>
     /// The index of the directory with the metadata log.
     private let home: Int
     /// On the quorum's loop; ends at `stop`.
@@ -98,9 +98,10 @@ final class DiskWatch: Sendable {
         self.storage = storage
         self.member = member
         self.heartbeats = heartbeats
-        withdrawals = Withdrawals(
-            node: member.quorum.log.replica.id, epoch: epoch, storage: storage, cluster: member,
-            partitions: partitions)
+        withdrawals = LoopBound(
+            Withdrawals(
+                node: member.quorum.log.replica.id, epoch: epoch, storage: storage, cluster: member,
+                partitions: partitions), on: scope.loop)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         bound = LoopBound(
             State(directoryCount: storage.directories.count, comparison), on: scope.loop)
@@ -181,7 +182,7 @@ final class DiskWatch: Sendable {
         logChanges(to: now)
         state.troubled = now
         if hangs(home) { member.quorum.resign(because: "its disk does not respond") }
-        withdrawals.reconcile(troubled: state.troubled)
+        withdrawals.value.reconcile(troubled: state.troubled)
 
         let wantsFence =
             state.othersWork
@@ -198,7 +199,7 @@ final class DiskWatch: Sendable {
     /// Takes back every effect if this broker has become the only one: nobody can take its place.
     private func standDown() {
         (state.troubled, state.stalledTicks, state.othersWork) = ([], 0, false)
-        withdrawals.reconcile(troubled: [])
+        withdrawals.value.reconcile(troubled: [])
         if exchange(&heartbeats.wantsFence, with: false) { heartbeats.beat() }
     }
 

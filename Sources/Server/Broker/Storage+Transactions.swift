@@ -25,9 +25,9 @@ extension Storage {
             var recovery = TransactionRecovery()
             for log in logs where log.topicPartition.topic == CoordinatorTopic.transactions {
                 let loader = ShardLoader(
-                    log: log, world: world, pieceBytes: configuration.transactionsTopic.loadBytes
+                    world: world, pieceBytes: configuration.transactionsTopic.loadBytes
                 ) { TransactionShard(settings: configuration.transactions, cluster: $0) }
-                if let shard = try loader.load(in: image).take() { recovery.add(shard) }
+                if let shard = try loader.load(log, in: image).take() { recovery.add(shard) }
             }
             let (commits, aborts) = try markers(of: recovery, in: logs)
             for batches in [commits, try fences(of: recovery, image), aborts] {

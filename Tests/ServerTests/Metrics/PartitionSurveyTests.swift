@@ -14,7 +14,8 @@ struct PartitionSurveyTests {
         replicas.partitions["t"] = [lone.partition]
         let view = ClusterView(image: lone.image, settings: lone.settings, replicas: replicas)
         #expect(PartitionSurvey(view, node: BrokerID(1)).rows.count == 1)
-        #expect(try lone.partition.log.latestEpoch == nil)
-        #expect(try lone.partition.leaderLog.latestEpoch == LeaderEpoch(5))
+        #expect(try lone.partition.currentLog.latestEpoch == nil)
+        _ = try lone.partition.highWatermark
+        #expect(try lone.partition.currentLog.latestEpoch == LeaderEpoch(5))
     }
 }

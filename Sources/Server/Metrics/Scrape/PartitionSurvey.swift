@@ -93,7 +93,7 @@ struct PartitionSurvey: Sendable {
                 Row(
                     topic: topic, image: image, extent: status.extent,
                     highWatermark: status.highWatermark, spareInSync: status.spareInSync,
-                    producers: partition.log.producerSummary))
+                    producers: status.producers))
             marks[topic, default: [:]][image.index.rawValue] = status.highWatermark
             return true
         } catch .closed {

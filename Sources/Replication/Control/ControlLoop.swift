@@ -1,0 +1,58 @@
+internal import ApusNetworking
+internal import ApusPeers
+internal import ApusPrimitives
+
+/// The state that a broker's partitions share, and the loop that owns it. Any thread may send it an input.
+///
+/// That loop also carries heartbeats, so nothing here touches a file. Its inputs are values that the
+/// publication lane has computed, and partitions that have a proposal.
+struct ControlLoop: Sendable {
+    /// Ends when the broker stops.
+    let scope: Scope
+    private let fetchers: LoopBound<FetcherSet>
+    private let reports: LoopBound<DirectoryReports>
+    private let proposals: LoopBound<InSyncProposals>
+
+    init(
+        node: BrokerID, epoch: BrokerEpoch, cluster: any ClusterControl, view: CurrentView,
+        network: PeerNetwork, world: World
+    ) {
+        let scope = Scope(on: cluster.loop)
+        self.scope = scope
+        fetchers = LoopBound(
+            FetcherSet(node: node, epoch: epoch, view: view, network: network, world: world),
+            on: scope.loop)
+        reports = LoopBound(
+            DirectoryReports(node: node, epoch: epoch, cluster: cluster, scope: scope),
+            on: scope.loop)
+        proposals = LoopBound(
+            InSyncProposals(node: node, epoch: epoch, cluster: cluster, scope: scope),
+            on: scope.loop)
+    }
+
+    /// Has a partition's open proposal sent. It keeps nothing that refers to the view, so partitions may hold it.
+    var propose: @Sendable (Partition) -> Void {
+        { [scope, proposals] partition in scope.execute { proposals.value.add(partition) } }
+    }
+
+    /// Assigns the partitions to the fetchers of their leaders. Takes their locks, so not for the loop.
+    func follow(_ partitions: [Partition], without removed: [TopicPartition] = []) {
+        if partitions.isEmpty, removed.isEmpty { return }
+        let leaders = partitions.map { ($0, $0.followedLeader) }
+        scope.execute { fetchers.value.update(leaders, removed: removed) }
+    }
+
+    /// Stops fetching these partitions, and resumes all others.
+    func pauseFetching(_ ids: Set<TopicPartition>) { scope.execute { fetchers.value.pause(ids) } }
+
+    /// Tells the controller in which log directories replicas are, unless it knows.
+    func report(_ places: ReplicaPlaces) { scope.execute { reports.value.add(places) } }
+
+    func stop() {
+        scope.execute {
+            scope.end()
+            fetchers.value.stop()
+            proposals.value.removeAll()
+        }
+    }
+}

@@ -1,0 +1,22 @@
+package import ApusPrimitives
+
+/// What the metadata says about a partition.
+package struct Leadership: Sendable {
+    /// `BrokerID.none` while the partition has no leader.
+    package let leader: BrokerID
+    package let epoch: LeaderEpoch
+    /// The leader was out of sync when it was elected.
+    package var isUnclean = false
+    package var assignment: LeaderRole.Assignment
+    /// acks=all never needs more replicas in sync than this.
+    package var inSyncLimit: Int
+}
+
+/// A period in which a replica has one leader epoch and one log.
+///
+/// Fetchers and coordinators pass it with each operation. So work that began before an election, or
+/// before the log was replaced, is refused afterwards.
+package struct ReplicaGeneration: Sendable, Equatable {
+    package let leaderEpoch: LeaderEpoch
+    let moveCount: Int32
+}

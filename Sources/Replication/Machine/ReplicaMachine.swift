@@ -1,0 +1,230 @@
+package import ApusPrimitives
+
+/// Decides what one replica may do, and when its waiters are woken. Performs no I/O: `Partition` steps
+/// it under its lock and carries out the effects.
+///
+/// Invariants:
+/// - The leader epoch never decreases, and neither does the high watermark within one.
+/// - Only the leader of the current epoch has a `LeaderRole`, and never while its log is being truncated.
+/// - A truncation and a move exclude each other, and an election ends neither.
+/// - A retired replica stays retired.
+package struct ReplicaMachine: Sendable {
+    package enum Phase: Sendable, Equatable {
+        /// The partition has no leader.
+        case idle
+        case following
+        /// The log's end may still go back, so nothing may be appended or rely on it.
+        case truncating
+        case leading
+        /// The log is being replaced by another one. The replica takes no requests.
+        case moving
+        /// The topic was deleted, or the replica was reassigned to another broker.
+        case retired(isDeleted: Bool)
+    }
+
+    package enum Event: Sendable {
+        case metadataChanged(Leadership)
+        /// `min.insync.replicas`
+        case minimumChanged(Int)
+        /// The leader epoch has been started in the log. Only while `mustStartEpoch`.
+        case epochStarted(logEnd: Offset, highWatermark: Offset)
+        case lagCheckDue
+        case proposalAccepted(LeaderRole.Proposal, inSync: [BrokerID], PartitionEpoch)
+        case proposalRefused(LeaderRole.Proposal)
+        /// Only while following.
+        case truncationStarted
+        case truncationEnded
+        /// Only while `canMove`.
+        case moveStarted
+        case moveEnded
+        case retired(isDeleted: Bool)
+    }
+
+    package struct Effects: OptionSet, Sendable {
+        package let rawValue: UInt8
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// Store the high watermark in the log, and wake those who wait for it.
+        package static var highWatermarkMoved: Self { Self(rawValue: 1) }
+        /// Fail what waits for a commit or a verification, and wake every fetch.
+        package static var endWaits: Self { Self(rawValue: 2) }
+        package static var wakeFollowers: Self { Self(rawValue: 4) }
+        /// Have `openProposal` sent to the controller.
+        package static var propose: Self { Self(rawValue: 8) }
+    }
+
+    package let node: BrokerID
+    /// `replica.lag.time.max.ms`
+    private let maxLag: Int64
+    private var minInSyncReplicas: Int
+    private var moveCount: Int32 = 0
+    package private(set) var phase = Phase.idle
+    package private(set) var leadership: Leadership
+    /// nil until the leader epoch is first used, because starting it opens the log's files. It is stored
+    /// beside the phase so that an append changes it in place.
+    ///
+    /// It outlasts a move: the controller may have accepted its proposal, and a new role would commit
+    /// without the proposed replica.
+    package private(set) var role: LeaderRole?
+
+    package init(node: BrokerID, _ leadership: Leadership, minInSyncReplicas: Int, maxLag: Int64) {
+        self.node = node
+        self.leadership = leadership
+        self.minInSyncReplicas = minInSyncReplicas
+        self.maxLag = maxLag
+        phase = electedPhase
+    }
+
+    // MARK: Queries
+
+    package var generation: ReplicaGeneration {
+        ReplicaGeneration(leaderEpoch: leadership.epoch, moveCount: moveCount)
+    }
+
+    /// The broker that the replica leads as or follows, now or once its truncation has ended.
+    package var servedLeader: BrokerID {
+        switch phase {
+        case .following, .truncating, .leading: leadership.leader
+        case .idle, .moving, .retired: .none
+        }
+    }
+
+    package var isLeading: Bool { if case .leading = phase { true } else { false } }
+    package var mustStartEpoch: Bool { isLeading && role == nil }
+    package var canMove: Bool { phase == .idle || phase == .following || phase == .leading }
+
+    /// How many replicas must be in sync for acks=all.
+    package var requiredInSync: Int { min(minInSyncReplicas, leadership.inSyncLimit) }
+
+    private var electedPhase: Phase {
+        leadership.leader == node ? .leading : leadership.leader == .none ? .idle : .following
+    }
+
+    // MARK: Appends and fetches
+
+    /// The leader's log now ends at `end`. Returns whether the high watermark moved.
+    package mutating func appended(
+        upTo end: Offset, at now: @autoclosure () -> MonotonicTime, mayJoin: LeaderRole.MayJoin
+    ) -> Bool {
+        precondition(isLeading, "only a leader takes records from producers")
+        return role?.appended(upTo: end, at: now(), mayJoin: mayJoin) == true
+    }
+
+    /// A follower has fetched, and its log matches the leader's up to its end.
+    package mutating func fetched(
+        by follower: BrokerID, _ progress: LeaderRole.Progress, at now: MonotonicTime,
+        mayJoin: LeaderRole.MayJoin
+    ) -> Effects {
+        precondition(isLeading, "only a leader counts the progress of followers")
+        var effects: Effects = []
+        if role?.fetched(by: follower, progress, at: now, mayJoin: mayJoin) == true {
+            effects.insert(.highWatermarkMoved)
+        }
+        if role?.proposeJoining(follower, mayJoin: mayJoin) != nil { effects.insert(.propose) }
+        return effects
+    }
+
+    // MARK: Events
+
+    package mutating func step(
+        _ event: Event, at now: MonotonicTime, mayJoin: LeaderRole.MayJoin,
+        into effects: inout Effects
+    ) {
+        if case .retired = phase { return }
+        let before = (epoch: leadership.epoch, highWatermark: role?.highWatermark)
+        switch event {
+        case .metadataChanged(let new): apply(new, at: now, mayJoin, &effects)
+        case .minimumChanged(let minimum):
+            minInSyncReplicas = minimum
+            advanceHighWatermark(at: now, mayJoin)
+        case .epochStarted(let logEnd, let highWatermark):
+            precondition(mustStartEpoch, "a leader epoch starts once, on its leader")
+            role = LeaderRole(
+                leader: node, epoch: leadership.epoch, assignment: leadership.assignment,
+                logEnd: logEnd, highWatermark: highWatermark, minimum: requiredInSync,
+                maxLag: maxLag, at: now)
+        case .lagCheckDue:
+            guard isLeading else { break }
+            if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
+            advanceHighWatermark(at: now, mayJoin)
+        // The metadata may have ended a proposal before its response arrives. That response must not end
+        // the next proposal, whose replicas the high watermark has to wait for.
+        case .proposalAccepted(let proposal, let inSync, let partitionEpoch):
+            var assignment = leadership.assignment
+            // A smaller set waits for the metadata, which also says how many replicas acks=all needs.
+            guard role?.openProposal == proposal, inSync.count >= assignment.inSync.count else {
+                break
+            }
+            (assignment.inSync, assignment.partitionEpoch) = (inSync, partitionEpoch)
+            apply(assignment, at: now, mayJoin, &effects)
+        case .proposalRefused(let proposal):
+            if role?.openProposal == proposal { role?.proposalRefused() }
+        case .truncationStarted:
+            precondition(phase == .following, "only a follower truncates its log")
+            phase = .truncating
+        case .moveStarted:
+            precondition(canMove, "a log was replaced during a truncation or another move")
+            phase = .moving
+            moveCount &+= 1
+            effects.insert(.endWaits)
+        case .truncationEnded:
+            precondition(phase == .truncating, "no truncation was under way")
+            phase = electedPhase
+        case .moveEnded:
+            precondition(phase == .moving, "no move was under way")
+            phase = electedPhase
+            // It may have moved since the new log took its own from the old one.
+            if role != nil { effects.insert(.highWatermarkMoved) }
+        case .retired(let isDeleted):
+            (phase, role) = (.retired(isDeleted: isDeleted), nil)
+            effects.insert(.endWaits)
+        }
+        precondition(leadership.epoch >= before.epoch, "the leader epoch went back")
+        guard let role else { return }
+        precondition(role.epoch == leadership.epoch, "a leader's role outlived its epoch")
+        precondition(isLeading || phase == .moving, "a replica has a role without leading")
+        precondition(
+            role.highWatermark >= before.highWatermark ?? .zero, "the high watermark went back")
+        if role.highWatermark != before.highWatermark { effects.insert(.highWatermarkMoved) }
+    }
+
+    private mutating func apply(
+        _ new: Leadership, at now: MonotonicTime, _ mayJoin: LeaderRole.MayJoin,
+        _ effects: inout Effects
+    ) {
+        let old = leadership
+        if new.epoch > old.epoch {
+            (leadership, role) = (new, nil)
+            if canMove { phase = electedPhase }
+            effects.insert(.endWaits)
+            return
+        }
+        guard new.epoch == old.epoch, new.assignment.partitionEpoch >= old.assignment.partitionEpoch
+        else { return }
+        leadership.inSyncLimit = new.inSyncLimit
+        if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
+            apply(new.assignment, at: now, mayJoin, &effects)
+        } else if new.inSyncLimit != old.inSyncLimit {
+            // The AlterPartition response came first, and it does not say that a reassignment has ended.
+            advanceHighWatermark(at: now, mayJoin)
+        }
+    }
+
+    private mutating func apply(
+        _ assignment: LeaderRole.Assignment, at now: MonotonicTime, _ mayJoin: LeaderRole.MayJoin,
+        _ effects: inout Effects
+    ) {
+        if assignment.partitionEpoch < leadership.assignment.partitionEpoch { return }
+        leadership.assignment = assignment
+        let minimum = requiredInSync
+        _ = role?.use(assignment, minimum: minimum, at: now, mayJoin: mayJoin)
+        // A follower that is no longer in sync rejoins with its next fetch.
+        effects.insert(.wakeFollowers)
+    }
+
+    private mutating func advanceHighWatermark(at now: MonotonicTime, _ mayJoin: LeaderRole.MayJoin)
+    {
+        let minimum = requiredInSync
+        _ = role?.timePassed(minimum: minimum, at: now, mayJoin: mayJoin)
+    }
+}

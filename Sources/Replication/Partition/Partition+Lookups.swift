@@ -1,0 +1,141 @@
+package import ApusPrimitives
+package import ApusWireProtocol
+package import LogCore
+
+/// An offset as ListOffsets returns it.
+package struct ListedOffset: Sendable {
+    package let offset: Offset
+    /// `.none` for the log's start and end.
+    package var timestamp = Timestamp.none
+    package let leaderEpoch: LeaderEpoch
+}
+
+/// What clients, other brokers and metrics ask about a partition. `epoch` is the leader epoch that the request
+/// believes in, or `.none`.
+extension Partition {
+    /// The offset for a time of ListOffsets; nil if there is no such record. Blocks for a real time, for -3, and
+    /// without a `requester`.
+    ///
+    /// - Parameter requester: the request's replica id; nil lets a replica respond that does not lead.
+    package func listOffset(
+        at time: Int64, _ isolation: Isolation, in epoch: LeaderEpoch, for requester: BrokerID?
+    ) throws(Refusal) -> ListedOffset? {
+        // This opens an unused log without the partition's lock, which loops take. The lookup reports errors.
+        if requester == nil { _ = try? currentLog.logEndOffset }
+        let (log, generation, bound) = try withState { (state) throws(Refusal) in
+            let bound = try listBound(at: time, isolation, in: epoch, for: requester, &state)
+            return (state.log, state.machine.generation, bound)
+        }
+        guard time >= 0 || time == -3 else { return bound }
+        let record: TimestampedOffset?
+        do throws(LogError) {
+            record =
+                time == -3 ? try log.maxTimestamp() : try log.offset(forTimestamp: Timestamp(time))
+        } catch {
+            throw Refusal(error)
+        }
+        guard let record else { return nil }
+        // The search ran without the lock, so it may have found a record that was appended or truncated since.
+        return try withState { (state) throws(Refusal) in
+            guard state.machine.generation == generation else {
+                throw notLeading(state.machine.phase)
+            }
+            do throws(LogError) {
+                guard record.offset < (try readableEnd(isolation, &state)) else { return nil }
+            } catch {
+                throw Refusal(error)
+            }
+            return ListedOffset(
+                offset: record.offset, timestamp: record.timestamp, leaderEpoch: record.leaderEpoch)
+        }
+    }
+
+    /// Admits a ListOffsets request. Returns the log's start or end, if `time` stands for one of them.
+    private func listBound(
+        at time: Int64, _ isolation: Isolation, in epoch: LeaderEpoch, for requester: BrokerID?,
+        _ state: inout State
+    ) throws(Refusal) -> ListedOffset? {
+        try admit(epoch, &state)
+        let (phase, leadership) = (state.machine.phase, state.machine.leadership)
+        guard phase == .leading || requester == nil && phase != .truncating else {
+            throw notLeading(phase)
+        }
+        do throws(LogError) { try startEpochIfDue(&state) } catch { throw Refusal(error) }
+        let isReplica = requester.map(leadership.assignment.replicas.contains) ?? true
+        // Until then, the end could be lower than one that the last leader gave a client (KIP-207).
+        if !isReplica, time >= -1, let role = state.machine.role,
+            role.highWatermark < role.epochStart
+        {
+            throw Refusal(.offsetNotAvailable, "the new leader of \(id) waits for its followers")
+        }
+        do throws(LogError) {
+            switch time {
+            case -1:
+                return ListedOffset(
+                    offset: isReplica
+                        ? try state.log.logEndOffset : try readableEnd(isolation, &state),
+                    leaderEpoch: phase == .leading
+                        ? leadership.epoch : try state.log.lastRecordEpoch)
+            case -2, -4:
+                let start = try state.log.logStartOffset
+                return ListedOffset(
+                    offset: start, leaderEpoch: try state.log.leaderEpoch(of: start))
+            default: return nil
+            }
+        } catch {
+            throw Refusal(error)
+        }
+    }
+
+    /// The offset after the last record that a consumer may read.
+    private func readableEnd(_ isolation: Isolation, _ state: inout State) throws(LogError)
+        -> Offset
+    {
+        let committed = try highWatermark(&state)
+        return isolation == .committed ? min(committed, try state.log.lastStableOffset) : committed
+    }
+
+    /// Where `earlier`, or the last leader epoch before it, ends in the leader's log (OffsetForLeaderEpoch).
+    package func end(of earlier: LeaderEpoch, in epoch: LeaderEpoch) throws(Refusal) -> EpochEnd? {
+        try withState { (state) throws(Refusal) in
+            try admit(epoch, &state)
+            guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
+            do throws(LogError) {
+                try startEpochIfDue(&state)
+                return try state.log.endOffset(forEpoch: earlier)
+            } catch {
+                throw Refusal(error)
+            }
+        }
+    }
+
+    /// The producers that the log remembers (DescribeProducers).
+    package func producers() throws(Refusal) -> [ProducerDescription] {
+        do throws(LogError) { return try currentLog.producerStates } catch { throw Refusal(error) }
+    }
+
+    /// What metrics show of a partition.
+    package struct Status: Sendable {
+        package let extent: LogExtent
+        package let producers: ProducerSummary?
+        package let highWatermark: Offset
+        /// Replicas in sync beyond those that acks=all needs; negative if some are missing.
+        package let spareInSync: Int
+    }
+
+    /// Starts no leader epoch. Blocks if the log has not been used since a clean stop, so not for a loop.
+    package func status() throws(LogError) -> Status {
+        let log = currentLog
+        let (extent, producers) = (try log.extent, log.producerSummary)
+        return withState { state in
+            let machine = state.machine
+            let assignment = machine.leadership.assignment
+            let isAlone = machine.isLeading && assignment.replicas.count == 1
+            let committed =
+                machine.role?.highWatermark ?? (isAlone ? extent.endOffset : log.knownHighWatermark)
+            return Status(
+                extent: extent, producers: producers, highWatermark: committed ?? .zero,
+                spareInSync: assignment.inSync.count - machine.requiredInSync)
+        }
+    }
+}

@@ -1,0 +1,165 @@
+internal import ApusMetadata
+package import ApusPrimitives
+package import ApusWireProtocol
+package import LogCore
+
+/// Which records a consumer wants (`isolation.level`).
+package enum Isolation: Sendable {
+    case uncommitted, committed
+
+    /// As requests give it: 1 stands for committed records only.
+    package init(level: Int8) { self = level == 1 ? .committed : .uncommitted }
+}
+
+/// The result of one read of a partition.
+package struct PartitionSlice: Sendable {
+    package let slice: LogSlice
+    package let highWatermark: Offset
+    /// nil if uncommitted records were requested too.
+    package var aborted: [AbortedTransaction]?
+    /// The replica to fetch from instead (KIP-392). The slice is empty then.
+    package var preferred: BrokerID?
+    /// For a follower: it is in sync, has all records, and all are committed.
+    package var isSettled = false
+    /// For a follower whose log diverges: where its last epoch ends in this log. The slice is empty then.
+    package var diverging: EpochEnd?
+
+    /// The first bytes, without what this says to a follower.
+    package func prefix(_ count: Int) -> PartitionSlice {
+        PartitionSlice(slice: slice.prefix(count), highWatermark: highWatermark, aborted: aborted)
+    }
+}
+
+/// A follower that fetches.
+package struct FetchingFollower: Sendable {
+    package let id: BrokerID
+    package let brokerEpoch: BrokerEpoch
+
+    package init(id: BrokerID, brokerEpoch: BrokerEpoch) {
+        self.id = id
+        self.brokerEpoch = brokerEpoch
+    }
+}
+
+/// The reads of consumers and followers. Each names the leader epoch that it believes in, or `.none`.
+extension Partition {
+    /// Refuses a request with an older or newer leader epoch than this replica's (KIP-320), and every request
+    /// during a move or after retirement.
+    func admit(_ claimed: LeaderEpoch, _ state: inout State) throws(Refusal) {
+        switch state.machine.phase {
+        case .moving, .retired: throw notLeading(state.machine.phase)
+        case .idle, .following, .truncating, .leading: break
+        }
+        let epoch = state.machine.leadership.epoch
+        if claimed == .none || claimed == epoch { return }
+        throw claimed < epoch
+            ? Refusal(.fencedLeaderEpoch, "leader epoch \(claimed) is over, it is \(epoch)")
+            : Refusal(
+                .unknownLeaderEpoch, "leader epoch \(claimed) is not known here yet, it is \(epoch)"
+            )
+    }
+
+    // MARK: Consumers
+
+    /// Reads up to the high watermark, or for committed records (KIP-98) up to the last stable offset.
+    package func read(
+        from offset: Offset, in epoch: LeaderEpoch = .none, isolation: Isolation, maxBytes: Int,
+        minOneBatch: Bool
+    ) throws(Refusal) -> PartitionSlice {
+        try withState { (state) throws(Refusal) in
+            try admit(epoch, &state)
+            do throws(LogError) {
+                let committed = try highWatermark(&state)
+                switch isolation {
+                case .uncommitted:
+                    let slice = try state.log.read(
+                        from: offset, upTo: committed, maxBytes: maxBytes, minOneBatch: minOneBatch)
+                    return PartitionSlice(slice: slice, highWatermark: committed)
+                case .committed:
+                    let read = try state.log.readCommitted(
+                        from: offset, upTo: committed, maxBytes: maxBytes, minOneBatch: minOneBatch)
+                    return PartitionSlice(
+                        slice: read.slice, highWatermark: committed, aborted: read.aborted)
+                }
+            } catch {
+                throw Refusal(error)
+            }
+        }
+    }
+
+    /// Followers from which a consumer can continue at the offset, the best first.
+    package func followers(having offset: Offset) -> [BrokerID] {
+        withState { $0.machine.role?.followers(having: offset) ?? [] }
+    }
+
+    // MARK: Followers
+
+    /// Reads up to the log's end. Fetching from `offset` says that the follower has everything below it, if its
+    /// log matches this one up to there.
+    ///
+    /// - Parameters:
+    ///   - lastEpoch: of the follower's last record; `.none` for an empty log.
+    ///   - isNews: false if the same fetch is read again.
+    package func read(
+        by follower: FetchingFollower, in epoch: LeaderEpoch, from offset: Offset,
+        lastEpoch: LeaderEpoch, logStart: Offset, maxBytes: Int, minOneBatch: Bool, isNews: Bool
+    ) throws(Refusal) -> PartitionSlice {
+        try perform { (state, wakeups) throws(Refusal) in
+            try admit(epoch, &state)
+            try admit(follower, &state)
+            let log = state.log
+            do throws(LogError) {
+                try startEpochIfDue(&state)
+                if let end = try divergence(of: log, from: offset, lastEpoch) {
+                    let empty = try log.read(from: end.endOffset, maxBytes: 0, minOneBatch: false)
+                    return PartitionSlice(
+                        slice: empty, highWatermark: try highWatermark(&state), diverging: end)
+                }
+                if isNews {
+                    let progress = LeaderRole.Progress(
+                        logEnd: offset, logStart: logStart, brokerEpoch: follower.brokerEpoch)
+                    let effects = state.machine.fetched(
+                        by: follower.id, progress, at: context.clock.monotonic(),
+                        mayJoin: context.mayJoin)
+                    carryOut(effects, &state, &wakeups)
+                }
+                let slice = try log.read(
+                    from: offset, upTo: isThrottled(follower.id, &state) ? offset : nil,
+                    maxBytes: maxBytes, minOneBatch: minOneBatch)
+                let committed = try highWatermark(&state)
+                return PartitionSlice(
+                    slice: slice, highWatermark: committed,
+                    isSettled: offset == slice.logEndOffset && offset == committed
+                        && state.machine.leadership.assignment.inSync.contains(follower.id))
+            } catch {
+                throw Refusal(error)
+            }
+        }
+    }
+
+    private func admit(_ follower: FetchingFollower, _ state: inout State) throws(Refusal) {
+        guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
+        guard state.machine.leadership.assignment.replicas.contains(follower.id) else {
+            throw Refusal(.unknownLeaderEpoch, "broker \(follower.id) has no replica of \(id)")
+        }
+        let known = context.life(follower.id)?.epoch ?? .none
+        if follower.brokerEpoch != .none, follower.brokerEpoch < known {
+            throw Refusal(
+                .notLeaderOrFollower,
+                "broker \(follower.id) has registered again with a newer broker epoch")
+        }
+    }
+
+    /// Where the follower's last epoch ends in this log, if the follower's log continues differently.
+    private func divergence(
+        of log: Log, from offset: Offset, _ lastEpoch: LeaderEpoch
+    ) throws(LogError) -> EpochEnd? {
+        let (start, end) = (try log.logStartOffset, try log.logEndOffset)
+        if lastEpoch == .none, (start...end).contains(offset) { return nil }
+        guard lastEpoch != .none, offset >= start,
+            let leaders = try log.endOffset(forEpoch: lastEpoch), leaders.endOffset >= start
+        else { throw .offsetOutOfRange(requested: offset, start: start, end: end) }
+        let found = LeaderEpochEnd(epoch: leaders.epoch, end: leaders.endOffset)
+        return EpochReconciliation.diverges(found, from: lastEpoch, end: offset) ? leaders : nil
+    }
+}

@@ -1,0 +1,42 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+
+/// What the partitions of a broker share.
+final class PartitionContext: Sendable {
+    let node: BrokerID
+    let clock: any Clock
+    /// `replica.lag.time.max.ms`
+    let maxLag: Int64
+    /// What is known of a broker; nil where it is not registered.
+    let life: @Sendable (BrokerID) -> BrokerLife?
+    /// Has the partition's `openProposal` sent to the controller.
+    let propose: @Sendable (Partition) -> Void
+    /// Tells the operator of lost records.
+    let warn: @Sendable (String) -> Void
+    /// Of records to followers.
+    let sending = ReplicationThrottle()
+    /// Of records from leaders.
+    let receiving = ReplicationThrottle()
+    /// For their `Verifications`.
+    let tokenMemory = MemoryAllowance(limit: 4 << 20)
+
+    init(
+        node: BrokerID, clock: any Clock, maxLag: Int64,
+        life: @escaping @Sendable (BrokerID) -> BrokerLife?,
+        propose: @escaping @Sendable (Partition) -> Void,
+        warn: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
+        self.node = node
+        self.clock = clock
+        self.maxLag = maxLag
+        self.life = life
+        self.propose = propose
+        self.warn = warn
+    }
+
+    /// Whether a broker may join the in-sync set with this broker epoch.
+    func mayJoin(_ id: BrokerID, _ epoch: BrokerEpoch) -> Bool {
+        guard let broker = life(id) else { return false }
+        return broker.isActive && (epoch == .none || epoch == broker.epoch)
+    }
+}
