@@ -51,6 +51,7 @@ struct MoveDuringCompactionTests {
         #expect(try !client.values("t", from: 0).contains("v0"))
         #expect(try horizon() == nil)
         move()
+        try eventually { fixture.log.all.contains { $0.contains("t-0 has moved") } }
         try #require(try PosixFileSystem().attributes(target + "/t-0") != nil)
         // The compacted copy may fit the active segment, which is never cleaned.
         try fillSegments()

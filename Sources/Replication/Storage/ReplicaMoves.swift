@@ -24,6 +24,12 @@ package final class ReplicaMoves: Sendable {
         var order = Queue<TopicPartition>()
         var running: Move?
     }
+    /// What other threads may know of the moves.
+    private struct Shown {
+        /// The replicas whose moves are waiting or running.
+        var ids: Set<TopicPartition> = []
+        var future: (directory: LogDirectory, copy: Log)?
+    }
     private enum Failure: Error {
         case cancelled
         /// Records that were copied may be gone from the source.
@@ -44,8 +50,7 @@ package final class ReplicaMoves: Sendable {
     private let view: CurrentView
     private let publication: Publication
     private let schedule: LoopBound<Schedule>
-    /// What the running move shows to other threads.
-    private let shown = Guarded<(directory: LogDirectory, copy: Log)?>(nil)
+    private let shown = Guarded(Shown())
     private var world: World { storage.world }
 
     package init(storage: Storage, view: CurrentView, publication: Publication) {
@@ -57,11 +62,11 @@ package final class ReplicaMoves: Sendable {
 
     /// The copy that is being filled in the directory, if there is one.
     package func futureLog(in directory: LogDirectory) -> Log? {
-        shown.withLock { $0?.directory === directory ? $0?.copy : nil }
+        shown.withLock { $0.future?.directory === directory ? $0.future?.copy : nil }
     }
 
-    /// Whether the replica is being copied.
-    func isMoving(_ id: TopicPartition) -> Bool { shown.withLock { $0?.copy.topicPartition == id } }
+    /// Whether a move of the replica is waiting or running.
+    func isMoving(_ id: TopicPartition) -> Bool { shown.withLock { $0.ids.contains(id) } }
 
     /// Starts to move a replica to the log directory at `path`.
     package func begin(_ id: TopicPartition, to path: String) -> ErrorCode {
@@ -90,6 +95,7 @@ package final class ReplicaMoves: Sendable {
             if move.target === target { return }
             move.scope.end()
         }
+        shown.withLock { _ = $0.ids.insert(id) }
         if schedule.targets.updateValue(target, forKey: id) == nil { schedule.order.append(id) }
         startNext()
     }
@@ -100,7 +106,10 @@ package final class ReplicaMoves: Sendable {
             guard let target = schedule.targets.removeValue(forKey: id),
                 let partition = partition(id),
                 target.log(id)?.topicID != partition.topicID
-            else { continue }
+            else {
+                shown.withLock { _ = $0.ids.remove(id) }
+                continue
+            }
             let move = Move(
                 partition: partition, target: target, scope: publication.scope.makeChild())
             schedule.running = move
@@ -110,11 +119,14 @@ package final class ReplicaMoves: Sendable {
 
     private func start(_ move: Move, attempt: Int) {
         let done: Completion = publication.scope.callback { [self] failure in
+            if case .truncated = failure, attempt < Self.attempts {
+                return start(move, attempt: attempt + 1)
+            }
             let (id, path) = (move.partition.id, move.target.path)
+            if schedule.value.targets[id] == nil { shown.withLock { _ = $0.ids.remove(id) } }
             switch failure {
             case nil: world.log(.info, "replica \(id) has moved to \(path)")
             case .cancelled: world.log(.info, "replica \(id) stays where it is")
-            case .truncated where attempt < Self.attempts: return start(move, attempt: attempt + 1)
             case .truncated:
                 world.log(
                     .error,
@@ -149,10 +161,10 @@ package final class ReplicaMoves: Sendable {
         } catch {
             return done(.failed("\(error)"))
         }
-        shown.withLock { $0 = (move.target, copy) }
+        shown.withLock { $0.future = (move.target, copy) }
         let finish: Completion = { [self] failure in
             if failure != nil { move.target.discard(copy) }
-            shown.withLock { $0 = nil }
+            shown.withLock { $0.future = nil }
             done(failure)
         }
         do throws(Failure) {
