@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// A client in debt is refused. One whose version of the request does not know that refusal is only delayed.
 final class MutationThrottle: Sendable {
-    private let ledger = Mutex(QuotaLedger())
+    private let ledger = Guarded(QuotaLedger())
 
     /// Returns the decision that stands.
     func apply<Request: ControllerRequest>(

@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 package import ApusWireProtocol
-internal import Synchronization
 
 /// The responses to forwarded requests, for a broker that loses one and sends the request again.
 ///
@@ -32,7 +31,7 @@ package final class RecentResponses: Sendable {
         }
     }
 
-    private let state = Mutex(State())
+    private let state = Guarded(State())
 
     package init() {}
 

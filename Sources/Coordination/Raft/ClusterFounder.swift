@@ -3,7 +3,6 @@ package import ApusPeers
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Carries out what a `FoundingMachine` asks for, until it has decided.
 package final class ClusterFounder: Sendable {
@@ -28,7 +27,7 @@ package final class ClusterFounder: Sendable {
     private let links: [PeerLink]
     private let peerLog: RateLimitedLog
     private let bound: LoopBound<State>
-    private let decided = Mutex<FoundingMachine.Decision?>(nil)
+    private let decided = Guarded<FoundingMachine.Decision?>(nil)
 
     private var state: State { bound.value }
 

@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import Synchronization
 
 /// The metadata at the end of a batch of the log, all of it committed and no transaction open.
 package struct ReplayedMetadata: Sendable {
@@ -103,12 +102,12 @@ package final class MetadataFeed: Sendable {
         }
     }
 
-    private let state: Mutex<State>
-    private let latest: Mutex<MetadataImage>
-    private let replayedImage: Mutex<MetadataImage>
-    private let followers = Mutex<[Follow]>([])
+    private let state: Guarded<State>
+    private let latest: Guarded<MetadataImage>
+    private let replayedImage: Guarded<MetadataImage>
+    private let followers = Guarded<[Follow]>([])
     /// Of the brokers in `newest`: asked for by every fetch of a follower, for each partition.
-    private let lives = Mutex<[BrokerID: BrokerLife]>([:])
+    private let lives = Guarded<[BrokerID: BrokerLife]>([:])
     private let log: MetadataLog
     private let replayed: @Sendable (ReplayedMetadata) -> Void
     private let failed: @Sendable (String) -> Void
@@ -126,9 +125,9 @@ package final class MetadataFeed: Sendable {
         self.replayed = replayed
         self.failed = failed
         let empty = MetadataImage(clusterID: log.clusterID)
-        latest = Mutex(empty)
-        replayedImage = Mutex(empty)
-        state = Mutex(
+        latest = Guarded(empty)
+        replayedImage = Guarded(empty)
+        state = Guarded(
             State(
                 replay: snapshot.map { MetadataReplay(from: $0, changing: empty) }
                     ?? MetadataReplay(from: empty),

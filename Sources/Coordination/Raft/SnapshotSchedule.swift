@@ -2,7 +2,6 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import LogCore
-internal import Synchronization
 
 /// How often the metadata gets a snapshot, and how much is kept. Milliseconds and bytes.
 package struct SnapshotSettings: Sendable {
@@ -48,7 +47,7 @@ package final class SnapshotSchedule: Sendable {
         var ended: Once?
     }
 
-    private let state: Mutex<State>
+    private let state: Guarded<State>
     private let quorum: QuorumDriver
     private let settings: SnapshotSettings
 
@@ -58,7 +57,7 @@ package final class SnapshotSchedule: Sendable {
     package init(_ quorum: QuorumDriver, _ settings: SnapshotSettings) {
         self.quorum = quorum
         self.settings = settings
-        state = Mutex(State(lastTaken: quorum.log.world.clock.monotonic()))
+        state = Guarded(State(lastTaken: quorum.log.world.clock.monotonic()))
     }
 
     /// Takes note of what was replayed. From any thread.

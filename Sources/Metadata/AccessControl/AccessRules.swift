@@ -1,6 +1,5 @@
 package import ApusPrimitives
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// All access rules of a cluster, found by the resource that somebody wants and by who that is.
 ///
@@ -193,7 +192,7 @@ package final class Access: Sendable {
     private let client: ClientHost
     package let image: MetadataImage
     private let policy: AccessPolicy
-    private let denial = Mutex<Denial?>(nil)
+    private let denial = Guarded<Denial?>(nil)
 
     package init(
         of principal: Principal, from host: String, by policy: AccessPolicy, in image: MetadataImage

@@ -2,7 +2,6 @@ package import ApusMetadata
 package import ApusPrimitives
 package import ApusSettings
 package import ApusWireProtocol
-internal import Synchronization
 
 /// What this broker knows at one moment: the cluster's metadata, the settings that follow from it, and
 /// the partitions of which it has replicas.
@@ -71,9 +70,9 @@ package struct LocalReplicas: Sendable {
 /// The place where the newest view stands. Reading is one short lock; only the metadata's driver
 /// writes.
 package final class CurrentView: Sendable {
-    private let view: Mutex<ClusterView>
+    private let view: Guarded<ClusterView>
 
-    init(_ view: ClusterView) { self.view = Mutex(view) }
+    init(_ view: ClusterView) { self.view = Guarded(view) }
 
     package var now: ClusterView { view.withLock { $0 } }
     package func publish(_ next: ClusterView) { view.withLock { $0 = next } }

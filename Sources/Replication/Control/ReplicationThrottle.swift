@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import Synchronization
 
 /// Holds the copying of some replicas to so many bytes a second (KIP-73): those that
 /// `leader.replication.throttled.replicas`, or `follower.…`, of their topic lists.
@@ -12,7 +11,7 @@ package final class ReplicationThrottle: Sendable {
         /// When all that was copied is paid for.
         var paidAt = MonotonicTime(nanoseconds: .min)
     }
-    private let state = Mutex(State())
+    private let state = Guarded(State())
 
     /// Another rate. What is not paid for at the old one is forgiven.
     package func use(bytesPerSecond: Int64) {

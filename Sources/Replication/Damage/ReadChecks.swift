@@ -2,7 +2,6 @@ internal import ApusNetworking
 package import ApusPrimitives
 package import ApusWireProtocol
 package import LogCore
-internal import Synchronization
 
 /// Decides whether a slice may be sent, and checks in the background the slices that the log does not trust.
 ///
@@ -64,7 +63,7 @@ package final class ReadChecks: Sendable {
 
     private let damage: DamageWatch
     private let world: World
-    private let state = Mutex(State())
+    private let state = Guarded(State())
 
     package init(damage: DamageWatch, world: World) {
         self.damage = damage

@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import Synchronization
 
 /// Which records of a partition each reader was last sent. A reader that then goes back, or out of range,
 /// may have found damage in them.
@@ -42,7 +41,7 @@ package struct SentPlaces: ~Copyable, Sendable {
     /// and rely on the check (`HeaderDoubts`).
     private static let interval: Int64 = 1000
 
-    private let state = Mutex(State())
+    private let state = Guarded(State())
 
     package func note(_ sent: Sent, to connection: UInt64) {
         state.withLock { state in

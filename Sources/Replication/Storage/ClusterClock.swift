@@ -4,7 +4,6 @@ package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// The time of day that retention goes by: this broker's, unless most of the clocks that it knows
 /// are earlier. So one clock that runs ahead deletes no records.
@@ -35,7 +34,7 @@ package final class ClusterClock: Sendable {
     private let view: CurrentView
     private let peers: PeerDirectory
     private let world: World
-    private let state = Mutex(State())
+    private let state = Guarded(State())
 
     package init(
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World

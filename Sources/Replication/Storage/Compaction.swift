@@ -22,7 +22,7 @@ package final class Compaction: Sendable {
     private let storage: Storage
     private let view: CurrentView
     private let loop: any EventLoop
-    private let state: Mutex<State>
+    private let state: Guarded<State>
     private let stopping = StopFlag()
     /// Jobs of this interval that have not come to their end.
     private let running = Atomic<Int>(0)
@@ -34,7 +34,7 @@ package final class Compaction: Sendable {
         self.storage = storage
         self.view = view
         self.loop = loop
-        state = Mutex(State(configuration: configuration))
+        state = Guarded(State(configuration: configuration))
     }
 
     package func start(beside moves: ReplicaMoves) {

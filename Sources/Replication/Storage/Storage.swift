@@ -21,7 +21,7 @@ package final class Storage: Sendable {
     package let incarnation: UUID128
     /// How long the broker has to wait for its slowest directory, as `DiskWatch` last measured it.
     package let diskWaitSeconds = Atomic<Int32>(0)
-    private let withheld = Mutex<[TopicID: Set<PartitionIndex>]>([:])
+    private let withheld = Guarded<[TopicID: Set<PartitionIndex>]>([:])
 
     package init(
         world: World, clusterID: String, directories: [LogDirectory], directoryIDs: [UUID128],

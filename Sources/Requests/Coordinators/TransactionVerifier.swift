@@ -5,7 +5,6 @@ internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Asks the coordinator of a transactional id whether its open transaction has partitions of this
 /// broker (KIP-890), before the first records are taken. Clients of the second generation leave it to
@@ -81,7 +80,7 @@ struct TransactionVerifier: Sendable {
     func verifyAtOnce(_ question: Question, keeping bytes: Int, orElse later: @escaping Answer)
         -> [ErrorCode]?
     {
-        let meeting = Mutex<(codes: [ErrorCode]?, hasReturned: Bool)>((nil, false))
+        let meeting = Guarded<(codes: [ErrorCode]?, hasReturned: Bool)>((nil, false))
         verify(question, keeping: bytes) { codes in
             let isLate = meeting.withLock { meeting in
                 meeting.codes = codes

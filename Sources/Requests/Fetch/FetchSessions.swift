@@ -2,7 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// One partition of a fetch: what the client asked of it, and what was sent of it last.
 package struct FetchTarget: Sendable {
@@ -209,12 +208,12 @@ extension FetchSessionTable.Session {
 /// The broker's fetch sessions, which its loops share under one short lock. Followers have others
 /// (`FollowerSession`).
 final class FetchSessions: Sendable {
-    private let table: Mutex<FetchSessionTable>
+    private let table: Guarded<FetchSessionTable>
     /// Called where records may be damaged.
     let suspect: @Sendable (Partition, Offset) -> Void
 
     init(limit: Int, suspect: @escaping @Sendable (Partition, Offset) -> Void) {
-        table = Mutex(FetchSessionTable(limit: limit))
+        table = Guarded(FetchSessionTable(limit: limit))
         self.suspect = suspect
     }
 

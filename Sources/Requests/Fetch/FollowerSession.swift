@@ -2,7 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// What a leader remembers of one follower's fetches (KIP-227), so that a fetch costs what has changed and
 /// not what there is.
@@ -51,7 +50,7 @@ final class FollowerSession: PartitionWaiter, Sendable {
     private let context: FollowerSessions
     private let bound: LoopBound<State>
     private var state: State { bound.hotValue }
-    private let woken = Mutex(Woken())
+    private let woken = Guarded(Woken())
 
     init(id: Int32, _ connection: any Connection, context: FollowerSessions) {
         self.id = id
@@ -265,7 +264,7 @@ final class FollowerSessions: Sendable {
     let suspect: @Sendable (Partition, Offset) -> Void
     private let world: World
     private let limit: Int
-    private let sessions = Mutex<[Int32: Kept]>([:])
+    private let sessions = Guarded<[Int32: Kept]>([:])
 
     /// - Parameter limit: `max.incremental.fetch.session.cache.slots`
     init(

@@ -3,7 +3,6 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// A fetch that waits for more bytes, or for its time to run out.
 ///
@@ -57,7 +56,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private let bound: LoopBound<State>
     private var state: State { bound.hotValue }
     /// Places among `sources` whose high watermark moved.
-    private let woken = Mutex<Set<Int>>([])
+    private let woken = Guarded<Set<Int>>([])
 
     /// - Parameter outcome: what the fetch has found so far, which is not enough.
     init(

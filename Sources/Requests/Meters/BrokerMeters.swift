@@ -2,7 +2,6 @@ package import ApusNetworking
 package import ApusPrimitives
 package import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Everything a broker counts while it runs. There is none unless somebody may ask for it.
 package final class BrokerMeters: Sendable {
@@ -14,13 +13,13 @@ package final class BrokerMeters: Sendable {
     package let traffic = TrafficTotals()
     package let damage = DamageMeter()
     private let clock: any Clock
-    private let lastIdle: Mutex<(time: MonotonicTime, busy: Int64, thousandths: Int64)>
+    private let lastIdle: Guarded<(time: MonotonicTime, busy: Int64, thousandths: Int64)>
 
     package init(listeners: [String], network: any Network, clock: any Clock) {
         self.listeners = listeners
         loops = network.loops
         self.clock = clock
-        lastIdle = Mutex((clock.monotonic(), 0, 1000))
+        lastIdle = Guarded((clock.monotonic(), 0, 1000))
         byLoop = network.loops.map { _ in LoopMeters(listeners: listeners, clock: clock) }
     }
 

@@ -1,7 +1,6 @@
 package import ApusNetworking
 internal import ApusPrimitives
 package import ApusWireProtocol
-internal import Synchronization
 
 /// What one event loop counts: requests by API and version, how long they took, what errors their
 /// answers had, connections by listener.
@@ -36,7 +35,7 @@ package final class LoopMeters: Sendable {
     private let bounds = TimeBuckets.bounds.map { $0 * 1000 }
     private let counters: CounterBank
     /// How often each was answered, if it was. As many as there are APIs and codes, at most.
-    private let failures = Mutex<[Failure: UInt64]>([:])
+    private let failures = Guarded<[Failure: UInt64]>([:])
 
     /// - Parameter listeners: names, no two alike.
     init(listeners: [String], clock: any Clock) {

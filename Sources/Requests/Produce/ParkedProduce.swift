@@ -3,7 +3,6 @@ internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// A produce request whose records are in their logs, and whose answer waits until they are on disk or
 /// on the replicas in sync, as was asked for, or until the request's time is over.
@@ -39,7 +38,7 @@ final class ParkedProduce: Sendable {
     private let loop: any EventLoop
     private let view: CurrentView
     /// nil once it is answered: a partition may keep this object for longer.
-    private let waiting: Mutex<Waiting?>
+    private let waiting: Guarded<Waiting?>
 
     /// - Parameter response: complete but for the partitions of `waits`.
     init(
@@ -53,7 +52,7 @@ final class ParkedProduce: Sendable {
         for wait in waits {
             response.responses[wait.topic].partitionResponses[wait.part].fill(late)
         }
-        waiting = Mutex(Waiting(call: call, waits: waits, response: response, open: waits.count))
+        waiting = Guarded(Waiting(call: call, waits: waits, response: response, open: waits.count))
     }
 
     /// On the connection's loop, once.

@@ -1,7 +1,6 @@
 internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Hands out producer ids, each once in the life of the cluster.
 ///
@@ -15,7 +14,7 @@ package final class ProducerIDs: Sendable {
     }
     private static let waitingLimit = 10_000
 
-    private let state = Mutex(State())
+    private let state = Guarded(State())
     private let controller: any ControllerAccess
     private let broker: BrokerID
     private let brokerEpoch: BrokerEpoch

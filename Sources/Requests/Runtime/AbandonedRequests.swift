@@ -64,7 +64,7 @@ package final class AbandonedRequests: Sendable {
 
     private let longMemory: MemoryAllowance
     private let shortMemory: MemoryAllowance
-    private let kinds = Mutex<[Kind: Int]>([:])
+    private let kinds = Guarded<[Kind: Int]>([:])
 
     /// - Parameter limit: bytes of short requests, and again of long ones.
     package init(limit: Int) {

@@ -1,10 +1,10 @@
-internal import Synchronization
+internal import ApusPrimitives
 
 /// A value that several threads may ask for, and the first one gets.
 final class Handover<Value: Sendable>: Sendable {
-    private let value: Mutex<Value?>
+    private let value: Guarded<Value?>
 
-    init(_ value: Value) { self.value = Mutex(value) }
+    init(_ value: Value) { self.value = Guarded(value) }
 
     func take() -> Value? { value.withLock { $0.take() } }
 }

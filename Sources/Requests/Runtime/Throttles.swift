@@ -21,8 +21,8 @@ package final class Throttles: Sendable {
     private let connections: ConnectionLimits
     private let clock: any Clock
     private let hasQuotas = Atomic<Bool>(false)
-    private let state = Mutex(State())
-    private let ledger = Mutex(QuotaLedger())
+    private let state = Guarded(State())
+    private let ledger = Guarded(QuotaLedger())
 
     package init(
         _ connections: ConnectionLimits, _ configuration: BrokerConfiguration, clock: any Clock

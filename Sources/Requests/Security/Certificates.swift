@@ -1,7 +1,6 @@
 package import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
-internal import Synchronization
 
 /// The TLS of a node's listeners, and of its connections to other nodes. It follows the stores that the settings
 /// name: a new certificate counts for the connections after it. One that cannot be used leaves the old one in place.
@@ -16,12 +15,12 @@ package final class Certificates: Sendable {
         let side: Side
         let context: TLSContext
         /// The settings in use, and why later ones were refused.
-        let last: Mutex<(settings: TLSSettings, problem: String?)>
+        let last: Guarded<(settings: TLSSettings, problem: String?)>
 
         init(_ side: Side, _ settings: TLSSettings) throws {
             self.side = side
             context = try TLSContext(settings)
-            last = Mutex((settings, nil))
+            last = Guarded((settings, nil))
         }
     }
 

@@ -2,7 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
 internal import ApusSettings
-internal import Synchronization
 
 /// What this node logs in with at one listener of the others.
 struct NodeLogin: Sendable {
@@ -66,7 +65,7 @@ protocol NodeToken: Sendable {
 private final class TokenFile: NodeToken {
     private let path: String
     private let files: any FileSystem
-    private let token = Mutex(Secret([]))
+    private let token = Guarded(Secret([]))
 
     init(_ path: String, _ files: any FileSystem) throws(FileError) {
         self.path = path

@@ -2,7 +2,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
 internal import ApusSettings
-internal import Synchronization
 
 /// The issuer whose tokens log in on a listener (OAUTHBEARER): what they must say, and the keys that sign them.
 ///
@@ -28,7 +27,7 @@ final class TokenIssuer: Sendable {
     let rules: TokenRules
     private let source: Source
     private let refreshMilliseconds: Int64
-    private let state: Mutex<State>
+    private let state: Guarded<State>
     private let world: World
     private let network: any Network
 
@@ -48,7 +47,7 @@ final class TokenIssuer: Sendable {
         self.world = world
         self.network = network
         refreshMilliseconds = Int64(text("jwks.endpoint.refresh.ms")) ?? 0
-        state = Mutex(State(lastAttempt: world.clock.monotonic()))
+        state = Guarded(State(lastAttempt: world.clock.monotonic()))
         let url = text("jwks.endpoint.url")
         if let path = ConfigurationText.path(ofFileURL: url) {
             source = .file(path)

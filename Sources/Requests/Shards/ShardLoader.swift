@@ -4,16 +4,15 @@ package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 package import LogCore
-internal import Synchronization
 
 /// A shard whose log has been replayed, and what is to be done when it begins to serve. Carries it
 /// from the thread that loaded it to its driver.
 package final class LoadedShard<Shard: CoordinatorShard & ~Copyable>: Sendable {
-    private let shard: Mutex<Shard?>
+    private let shard: Guarded<Shard?>
     let effects: [Shard.Effect]
 
     init(_ shard: consuming sending Shard, effects: [Shard.Effect]) {
-        self.shard = Mutex(shard)
+        self.shard = Guarded(shard)
         self.effects = effects
     }
 

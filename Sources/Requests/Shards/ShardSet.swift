@@ -4,7 +4,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// The consumer groups that this broker coordinates.
 package typealias GroupCoordinator = ShardSet<GroupShard>
@@ -27,7 +26,7 @@ package final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
         /// In the order of their partitions, so that a run can be repeated.
         var inOrder: [Driver] { drivers.keys.sorted().compactMap { drivers[$0] } }
     }
-    private let state = Mutex(State())
+    private let state = Guarded(State(), rank: .registry)
     private let view: CurrentView
     private let loops: [any EventLoop]
     private let world: World

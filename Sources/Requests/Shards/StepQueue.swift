@@ -51,7 +51,7 @@ final class StepQueue: EventLoop {
     private let home: any EventLoop
     private let loops: [any EventLoop]
     private let clock: any Clock
-    private let state = Mutex(State())
+    private let state = Guarded(State())
     /// The index of the loop that is running jobs, or -1.
     private let runner = Atomic(-1)
     private let timers = Guarded(Timers())

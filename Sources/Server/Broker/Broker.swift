@@ -7,7 +7,6 @@ package import ApusRequests
 package import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// A broker: it serves clients. Where the node has that role, the process is a controller, too.
 ///
@@ -233,7 +232,7 @@ extension Broker {
     private static func register(
         _ registration: Registration, _ network: any Network
     ) throws(StartError) -> BrokerEpoch {
-        let outcome = Mutex(Result<BrokerEpoch, StartError>.failure(.cutShort))
+        let outcome = Guarded(Result<BrokerEpoch, StartError>.failure(.cutShort))
         _ = network.wait { done in
             registration.run { result in
                 outcome.withLock { $0 = result }

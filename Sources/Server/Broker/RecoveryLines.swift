@@ -1,6 +1,5 @@
 internal import ApusPrimitives
 internal import LogCore
-internal import Synchronization
 
 /// Tells the operator how far recovery has come: on a terminal in one line that moves, elsewhere by
 /// a line in the log now and then.
@@ -10,14 +9,14 @@ final class RecoveryLines: Sendable {
 
     private let path: String
     private let world: World
-    private let next: Mutex<MonotonicTime>
+    private let next: Guarded<MonotonicTime>
 
     /// - Parameter path: the log directory.
     init(path: String, world: World) {
         self.path = path
         self.world = world
         let now = world.clock.monotonic()
-        next = Mutex(
+        next = Guarded(
             world.log.isWatched ? now : now.adding(milliseconds: Self.loggedMilliseconds))
     }
 

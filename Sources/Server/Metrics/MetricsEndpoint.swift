@@ -1,7 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
-internal import Synchronization
 
 /// The HTTP listener of `metrics.listener`: GET /metrics for Prometheus, GET /healthz for
 /// whoever watches the process.
@@ -20,7 +19,7 @@ final class MetricsEndpoint: Sendable {
     private static let connectionLimit = 8
     private static let idleMilliseconds: Int64 = 60_000
 
-    private let state = Mutex(Phase.starting)
+    private let state = Guarded(Phase.starting)
     private let connections = NewestConnections(limit: connectionLimit)
     private let world: World
     private let peerLog: RateLimitedLog

@@ -8,7 +8,6 @@ internal import ApusRequests
 internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
-internal import Synchronization
 
 /// Finds the cluster of a node that is one of several and whose log directories name none, before anything
 /// else of it runs. Controllers may found one (`FoundingMachine`); a broker asks them.
@@ -208,7 +207,7 @@ extension ClusterSearch {
             PeerLink(
                 to: $0.endpoint, network: security.controllers(over: own), clientID: "apus-broker")
         }
-        let found = Mutex<String?>(nil)
+        let found = Guarded<String?>(nil)
         let loop = own.loops[0]
         @Sendable func ask(_ number: Int, _ done: @escaping @Sendable () -> Void) {
             var request = DescribeClusterRequest()

@@ -1,7 +1,7 @@
 internal import ApusCoordination
 internal import ApusMetadata
+internal import ApusPrimitives
 internal import ApusSettings
-internal import Synchronization
 
 /// What the controller asks about settings, answered from their declarations.
 final class DeclaredSettings: ConfigurationSchema {
@@ -9,7 +9,7 @@ final class DeclaredSettings: ConfigurationSchema {
     let broker: BrokerConfiguration
     /// The settings of a topic without any of its own, and the broker's changed ones that they follow from. Working them
     /// out takes three times as long as the rest of making a topic.
-    private let defaults = Mutex<(changed: [[String: String]], settings: [EffectiveSetting])>(
+    private let defaults = Guarded<(changed: [[String: String]], settings: [EffectiveSetting])>(
         ([], []))
 
     init(broker: BrokerConfiguration) { self.broker = broker }

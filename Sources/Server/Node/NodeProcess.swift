@@ -67,7 +67,7 @@ package enum NodeProcess {
         let signals = StopSignals()
         let world = World.posix(log: StandardErrorLog(minimum: .info))
         for warning in warnings { world.log(.warn, warning) }
-        let failure = Mutex<String?>(nil)
+        let failure = Guarded<String?>(nil)
         let isStarted = Atomic<Bool>(false)
         let stop = WakeUp()
         PosixProcess.raiseDescriptorLimit()
