@@ -251,7 +251,9 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             }
         }
         // An append may end the leadership. Then another leader's records can be committed at these offsets.
-        guard state.phase == .active(epoch) else { return nil }
+        guard state.phase == .active(epoch) || isSabotaged("decisionAfterLeadership") else {
+            return nil
+        }
         for case .partitionChange(let change) in decision.records
         where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
             uncleanCount.add(1, ordering: .relaxed)

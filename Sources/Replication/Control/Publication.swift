@@ -49,8 +49,10 @@ package final class Publication: Sendable {
     package func publish(_ image: MetadataImage, _ changes: MetadataChanges) {
         let before = partitions.view.now.settings
         change {
-            observer.metadataWillChange(to: image)
+            let isLate = isSabotaged("lateTopicForShard")
+            if !isLate { observer.metadataWillChange(to: image) }
             partitions.apply(image, changes)
+            if isLate { observer.metadataWillChange(to: image) }
             return true
         }
         if !changes.hasBrokerSettings { return }

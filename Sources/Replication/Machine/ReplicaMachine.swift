@@ -152,7 +152,10 @@ package struct ReplicaMachine: Sendable {
         case .proposalAccepted(let proposal, let inSync, let partitionEpoch):
             var assignment = leadership.assignment
             // A smaller set waits for the metadata, which also says how many replicas acks=all needs.
-            guard role?.openProposal == proposal, inSync.count >= assignment.inSync.count else {
+            let isOpen =
+                role?.openProposal == proposal
+                || role?.epoch == proposal.leaderEpoch && isSabotaged("lateProposalResponse")
+            guard isOpen, inSync.count >= assignment.inSync.count else {
                 break
             }
             (assignment.inSync, assignment.partitionEpoch) = (inSync, partitionEpoch)

@@ -132,6 +132,9 @@ extension Partition {
                     isSettled: offset == slice.logEndOffset && offset == committed
                         && state.machine.leadership.assignment.inSync.contains(follower.id))
             } catch {
+                if wakeups.hasProposal, isSabotaged("droppedProposal") {
+                    wakeups.hasProposal = false
+                }
                 throw Refusal(error)
             }
         }

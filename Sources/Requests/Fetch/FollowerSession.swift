@@ -185,7 +185,9 @@ final class FollowerSession: PartitionWaiter, Sendable {
         let places = state.open
         let reading = held.reading.reading(places.compactMap { state.entries[$0]?.target })
         var outcome = reading.read(isNews: isNews)
-        park(at: places, outcome.sources)
+        if park(at: places, outcome.sources), isSabotaged("quietPartition") {
+            outcome = reading.read()
+        }
         let isEnough =
             isLast || outcome.isCutShort || outcome.byteCount >= reading.minBytes
             || outcome.data.contains { $0.errorCode != 0 }
@@ -197,14 +199,19 @@ final class FollowerSession: PartitionWaiter, Sendable {
     }
 
     /// Waits with partitions that are new. They count as woken: what came since they were read told nobody.
-    private func park(at places: [Int], _ sources: [Partition?]) {
+    /// Returns whether there were any.
+    private func park(at places: [Int], _ sources: [Partition?]) -> Bool {
+        var hasParked = false
         for (place, source) in zip(places, sources) where state.entries[place]?.partition !== source
         {
             state.entries[place]?.partition?.unpark(self)
             source?.park(self, at: place, forEnd: true)
             state.entries[place]?.partition = source
-            if source != nil { wake(at: place) }
+            if source == nil { continue }
+            wake(at: place)
+            hasParked = true
         }
+        return hasParked
     }
 
     private func answer(

@@ -134,7 +134,9 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         if places.count == reading.plan.targets.count { return true }
         for place in places {
             let source = state.sources[place]
-            if source.wasLeading, !source.partition.isLeading { return true }
+            if source.wasLeading, !source.partition.isLeading, !isSabotaged("fetchAtFormerLeader") {
+                return true
+            }
             do throws(Refusal) {
                 let slice = try reading.read(
                     reading.plan.targets[source.target], of: source.partition,

@@ -89,6 +89,9 @@ struct DeleteRecordsHandler: RequestHandler {
                 if isLast { throw Refusal(.requestTimedOut, "replicas still have the records") }
                 open.append(wait)
             } catch {
+                if error.code == .notLeaderOrFollower, isSabotaged("deletionAcrossLeaders") {
+                    continue
+                }
                 response.topics[wait.topic].partitions[wait.part].errorCode = error.code.rawValue
             }
         }

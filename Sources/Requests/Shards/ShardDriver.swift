@@ -215,6 +215,7 @@ extension ShardDriver where Shard: ~Copyable {
     private func loadLater(after error: LogReadError) {
         world.log(.error, "\(Shard.subject) of \(partition.id) cannot be loaded: \(error)")
         giveUp(.unread("\(partition.id) cannot be read: \(error)"))
+        if isSabotaged("unreadCoordinator") { return }
         scope.schedule(after: loadBackoff.next()) { [self] in load() }
     }
 

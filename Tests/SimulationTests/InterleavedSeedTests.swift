@@ -1,0 +1,11 @@
+import ApusSimulation
+import Testing
+
+@Suite("A cluster with interleaved threads")
+struct InterleavedSeedTests {
+    @Test("keeps its promises, and a run can be repeated")
+    func legal() throws {
+        #expect(
+            try isRepeatable { try ClusterSeed(seed: 1, isInterleaved: true).run().fingerprint })
+    }
+}
