@@ -6,12 +6,12 @@ public import Synchronization
 /// without the first.
 ///
 /// `@unchecked Sendable`: the address never changes, and the memory behind it is atomics.
-@usableFromInline @safe package final class CounterBank: @unchecked Sendable {
+@safe public final class CounterBank: @unchecked Sendable {
     @usableFromInline let cells: UnsafeMutablePointer<Atomic<UInt64>>
-    @usableFromInline package let count: Int
+    public let count: Int
 
     /// All zero.
-    package init(count: Int) {
+    public init(count: Int) {
         let bytes = max(count, 1) * MemoryLayout<Atomic<UInt64>>.stride
         // Two lines: processors fetch them in pairs.
         let memory = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 128)
@@ -25,19 +25,19 @@ public import Synchronization
         unsafe UnsafeMutableRawPointer(cells).deallocate()
     }
 
-    @inlinable package subscript(index: Int) -> UInt64 {
+    @inlinable public subscript(index: Int) -> UInt64 {
         precondition(index >= 0 && index < count, "no such counter")
         return unsafe cells[index].load(ordering: .relaxed)
     }
 
     /// From any thread.
-    @inlinable package func add(_ amount: UInt64, to index: Int) {
+    @inlinable public func add(_ amount: UInt64, to index: Int) {
         precondition(index >= 0 && index < count, "no such counter")
         unsafe cells[index].wrappingAdd(amount, ordering: .relaxed)
     }
 
     /// Where one thread alone adds to the counter: no locked instruction.
-    @inlinable package func addAlone(_ amount: UInt64, to index: Int) {
+    @inlinable public func addAlone(_ amount: UInt64, to index: Int) {
         precondition(index >= 0 && index < count, "no such counter")
         let before = unsafe cells[index].load(ordering: .relaxed)
         unsafe cells[index].store(before &+ amount, ordering: .relaxed)

@@ -5,8 +5,7 @@
 /// image of a big cluster is cheap while readers still hold the old one. A lookup is two hashes,
 /// and one in a map that has always been small, which has one shard.
 /// Iteration follows `<` of the keys and is therefore the same in every process.
-@usableFromInline
-package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>: Sendable {
+public struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>: Sendable {
     @inlinable static var shardCount: Int { 256 }
     /// Entries that one shard alone may have.
     @inlinable static var smallCount: Int { 32 }
@@ -14,18 +13,18 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
     @usableFromInline var shards: [[Key: Value]]
     @usableFromInline var order = SortedKeys<Key>()
 
-    @inlinable package init() {
+    @inlinable public init() {
         shards = [[:]]
     }
 
-    @inlinable package var count: Int { order.count }
-    @inlinable package var isEmpty: Bool { order.count == 0 }
+    @inlinable public var count: Int { order.count }
+    @inlinable public var isEmpty: Bool { order.count == 0 }
 
     /// The keys, ascending.
-    @inlinable package var keys: SortedKeys<Key> { order }
+    @inlinable public var keys: SortedKeys<Key> { order }
 
     /// The values, by ascending key.
-    package var values: some Sequence<Value> {
+    public var values: some Sequence<Value> {
         order.lazy.compactMap { self[$0] }
     }
 
@@ -41,7 +40,7 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
         for (key, value) in entries { shards[shard(of: key)][key] = value }
     }
 
-    @inlinable package subscript(key: Key) -> Value? {
+    @inlinable public subscript(key: Key) -> Value? {
         // Compiled for its caller's types: each request looks up a topic.
         get { shards[shard(of: key)][key] }
         set {
@@ -56,7 +55,7 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
     }
 
     /// Changes a value in place; nil, and no call, when the key is absent.
-    @inlinable package mutating func update<Result, Failure: Error>(
+    @inlinable public mutating func update<Result, Failure: Error>(
         _ key: Key, _ body: (inout Value) throws(Failure) -> Result
     ) throws(Failure) -> Result? {
         let shard = shard(of: key)
@@ -67,14 +66,14 @@ package struct SharedMap<Key: Hashable & Comparable & Sendable, Value: Sendable>
 
 extension SharedMap where Key == ExactString {
     /// The keys as strings, ascending by their bytes.
-    package var names: some Sequence<String> { keys.lazy.map(\.text) }
+    public var names: some Sequence<String> { keys.lazy.map(\.text) }
 
-    @inlinable package subscript(name: String) -> Value? {
+    @inlinable public subscript(name: String) -> Value? {
         get { self[name.exact] }
         set { self[name.exact] = newValue }
     }
 
-    @inlinable package mutating func update<Result, Failure: Error>(
+    @inlinable public mutating func update<Result, Failure: Error>(
         _ name: String, _ body: (inout Value) throws(Failure) -> Result
     ) throws(Failure) -> Result? {
         try update(name.exact, body)
@@ -83,7 +82,7 @@ extension SharedMap where Key == ExactString {
 
 extension SharedMap: Equatable where Value: Equatable {
     /// Costs nothing for shards that both share.
-    @inlinable package static func == (left: Self, right: Self) -> Bool {
+    @inlinable public static func == (left: Self, right: Self) -> Bool {
         if left.count != right.count { return false }
         if left.shards.count == right.shards.count { return left.shards == right.shards }
         return left.keys.allSatisfy { left[$0] == right[$0] }
@@ -93,21 +92,21 @@ extension SharedMap: Equatable where Value: Equatable {
 /// Distinct keys in ascending order, kept in runs so that an insertion moves one run only.
 ///
 /// Invariant: no run is empty, none is longer than `runLimit`, and all keys ascend strictly.
-@usableFromInline
-package struct SortedKeys<Key: Comparable & Sendable>: Sendable, Sequence, Equatable {
+public struct SortedKeys<Key: Comparable & Sendable>: Sendable, Sequence, Equatable {
     @inlinable static var runLimit: Int { 512 }
 
     @usableFromInline var runs: [[Key]] = []
-    @usableFromInline package var count = 0
+    @usableFromInline var storedCount = 0
+    @inlinable public var count: Int { storedCount }
 
-    @inlinable package init() {}
+    @inlinable public init() {}
 
-    @inlinable package func makeIterator() -> FlattenSequence<[[Key]]>.Iterator {
+    @inlinable public func makeIterator() -> FlattenSequence<[[Key]]>.Iterator {
         runs.joined().makeIterator()
     }
 
     /// The keys at or after `start`, ascending.
-    package func from(_ start: Key) -> some Sequence<Key> {
+    public func from(_ start: Key) -> some Sequence<Key> {
         let run = firstRun(reaching: start)
         let position = run < runs.count ? Self.position(of: start, in: runs[run]) : 0
         let first = run < runs.count ? runs[run][position...] : []
@@ -116,7 +115,7 @@ package struct SortedKeys<Key: Comparable & Sendable>: Sendable, Sequence, Equat
 
     /// Inserts a key that is not there yet.
     @inlinable mutating func insert(_ key: Key) {
-        count += 1
+        storedCount += 1
         guard !runs.isEmpty else {
             runs = [[key]]
             return
@@ -139,12 +138,12 @@ package struct SortedKeys<Key: Comparable & Sendable>: Sendable, Sequence, Equat
         precondition(run < runs.count, "key removed twice")
         let position = Self.position(of: key, in: runs[run])
         precondition(runs[run][position] == key, "key removed twice")
-        count -= 1
+        storedCount -= 1
         runs[run].remove(at: position)
         if runs[run].isEmpty { runs.remove(at: run) }
     }
 
-    @inlinable package static func == (left: Self, right: Self) -> Bool {
+    @inlinable public static func == (left: Self, right: Self) -> Bool {
         left.count == right.count && left.elementsEqual(right)
     }
 
