@@ -44,6 +44,28 @@ internal import Testing
         #expect(!address.isIPv6)
     }
 
+    @Test("an attempt fails if its loop ends while the name is being resolved")
+    func endDuringLookup() throws {
+        let fixture = try Fixture(onFrame: echo)
+        let loop = try #require(fixture.group.loops[0] as? EpollLoop)
+        let (events, gate, background) = (Inbox<String>(), WakeUp(), BackgroundThreads())
+        defer { gate.wake() }
+        loop.execute {
+            OutboundAttempt(
+                id: 0, endpoint: Endpoint(host: "broker", port: 1), loop: loop,
+                options: ConnectionOptions(), makeHandler: { _ in ScriptedHandler(echo) { _ in } },
+                failed: { events.add("\($0)") }
+            ).start(timeoutMilliseconds: 6_000_000, background: background) { _ in
+                events.add("resolving")
+                gate.sleep()
+                return []
+            }
+        }
+        #expect(try events.next() == "resolving")
+        fixture.group.shutdown(drainMilliseconds: 0)
+        #expect(try events.next() == "cannot connect to broker:1: the process is stopping")
+    }
+
     @Test("the next address of a name is tried while the first is silent")
     func silentAddress() throws {
         let fixture = try Fixture(onFrame: echo)

@@ -156,6 +156,9 @@ protocol ReadinessSource: AnyObject {
         return .failure(RegistrationRefused(code: code))
     }
 
+    /// Tells a source without a descriptor of the loop's end; returns its registration.
+    func register(_ source: any ReadinessSource) -> UInt64 { sources.insert(source) }
+
     /// Watches for something else from now on.
     func change(_ descriptor: CInt, _ registration: UInt64, _ readiness: Readiness) {
         guard case .failed(let code) = poller.change(descriptor, readiness, tag: registration)

@@ -28,6 +28,17 @@ final class OutboundAttempt: @unchecked Sendable {
         func abandon(_ reason: String) { attempt.fail(reason) }
     }
 
+    /// Fails the attempt if the loop ends while the name is being resolved.
+    private final class Lookup: ReadinessSource {
+        private let attempt: OutboundAttempt
+
+        init(_ attempt: OutboundAttempt) { self.attempt = attempt }
+
+        func ready(_: Readiness) {}
+        func loopEnds() { attempt.fail("the process is stopping") }
+        func abandon(_ reason: String) { attempt.fail(reason) }
+    }
+
     typealias Resolver = @Sendable (Endpoint) throws(NetworkError) -> [SocketAddress]
 
     /// How long an address may be silent before the next one is tried too.
@@ -47,6 +58,8 @@ final class OutboundAttempt: @unchecked Sendable {
     /// Ends the attempt. nil before it starts and once it is over.
     private var deadlineTimer: TimerToken?
     private var nextAddressTimer: TimerToken?
+    /// The registration of the `Lookup`, until the attempt is over.
+    private var lookup: UInt64?
 
     init(
         id: UInt64, endpoint: Endpoint, loop: EpollLoop, options: ConnectionOptions,
@@ -73,6 +86,7 @@ final class OutboundAttempt: @unchecked Sendable {
         deadlineTimer = home.schedule(at: home.now.adding(milliseconds: timeoutMilliseconds)) {
             self.fail("no response within \(timeoutMilliseconds) ms")
         }
+        lookup = home.register(Lookup(self))
         let submitted = background.submit(to: .lookup) { [self] in
             let resolved = Result { () throws(NetworkError) in try resolve(endpoint) }
             home.execute { self.resolved(resolved, timeoutMilliseconds: timeoutMilliseconds) }
@@ -181,6 +195,7 @@ final class OutboundAttempt: @unchecked Sendable {
     }
 
     private func finish() {
+        if let lookup = lookup.take() { home.unregister(lookup) }
         candidates.forEach(close)
         (candidates, untried) = ([], [])
         if let timer = deadlineTimer.take() { home.cancel(timer) }

@@ -35,7 +35,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     /// The backlog to listen with; nil once the socket listens or is closed.
     private let pendingBacklog: Mutex<Int?>
     private var state = State.bound
-    /// nil before `accept`.
+    /// nil before `accept`, and once closed: it refers to the whole server, which refers to this listener.
     private var makeHandler: HandlerFactory?
     /// Sockets of addresses beyond their rate, each with the timer that closes it.
     private var held: [CInt: TimerToken] = [:]
@@ -143,9 +143,9 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
 
     private func start(_ makeHandler: @escaping HandlerFactory) {
         guard case .bound = state else { return }
-        self.makeHandler = makeHandler
         switch home.register(self, descriptor, .readable) {
         case .success(let registration):
+            self.makeHandler = makeHandler
             state = .accepting(registration: registration)
         case .failure(let refusal):
             home.log(.error, "cannot accept on \(endpoint): \(System.text(refusal.code))")
@@ -228,7 +228,7 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
             home.cancel(timer)
         case .closed: return
         }
-        state = .closed
+        (state, makeHandler) = (.closed, nil)
         pendingBacklog.withLock { $0 = nil }
         System.close(descriptor)
     }
