@@ -62,11 +62,13 @@ package final class MetadataFeed: Sendable {
         var waiters = OffsetWaits<Waiter>()
         /// Set when the process stops.
         var ended: Once?
+        /// The log cannot be followed any further.
+        var hasFailed = false
 
         /// What there is to do; nil, and idle, where there is nothing.
         mutating func nextWork() -> Work? {
             isRunning = false
-            guard ended == nil, let committed, var replay else { return nil }
+            guard ended == nil, !hasFailed, let committed, var replay else { return nil }
             let mustPublish = publish != nil && !hasPublished
             guard applied < committed || successor != nil || mustPublish || !isReleased else {
                 return nil
@@ -190,12 +192,31 @@ package final class MetadataFeed: Sendable {
 
     /// Acts on nothing more. Calls `done` when nothing is under way.
     package func end(_ done: @escaping @Sendable () -> Void) {
-        let done = Once(done)
+        let done = Once { [weak self] in
+            self?.releaseCallbacks()
+            done()
+        }
         let isRunning = state.withLock { state in
             state.ended = done
             return state.isRunning
         }
         if !isRunning { done.run() }
+    }
+
+    /// Their owners refer to this feed. They are released outside the locks.
+    private func releaseCallbacks() {
+        _ = state.withLock { ($0.publish.take(), exchange(&$0.waiters, with: .init())) }
+        _ = followers.withLock { exchange(&$0, with: []) }
+    }
+
+    /// Reports the first failure, and goes idle so that `end` does not wait.
+    private func fail(_ reason: String) {
+        let (isFirst, ended) = state.withLock { state in
+            state.isRunning = false
+            return (!exchange(&state.hasFailed, with: true), state.ended)
+        }
+        if isFirst { failed(reason) }
+        ended?.run()
     }
 
     private func begin(_ change: (inout State) -> Void) {
@@ -206,7 +227,7 @@ package final class MetadataFeed: Sendable {
         }
         guard mustStart else { return }
         let isTaken = log.world.background.submit(to: .publication) { [self] in run() }
-        if !isTaken { failed("cannot follow the metadata log: the background queue is full") }
+        if !isTaken { fail("cannot follow the metadata log: the background queue is full") }
     }
 
     private func show(_ newest: MetadataImage) {
@@ -226,7 +247,7 @@ package final class MetadataFeed: Sendable {
             } catch {
                 if state.withLock({ $0.abandon(work) }) { continue }
                 // With the advice that the next start would give.
-                return failed(error.withAdvice)
+                return fail(error.withAdvice)
             }
             show(work.replay.published)
             if let publish = work.publish {

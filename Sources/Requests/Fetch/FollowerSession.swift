@@ -279,6 +279,13 @@ final class FollowerSessions: Sendable {
         self.maxBytes = maxBytes
         self.checks = checks
         self.suspect = suspect
+        longPolls.whenEnded { [weak self] in self?.endAll() }
+    }
+
+    /// An idle session and its partitions refer to each other, so they would outlive the broker.
+    private func endAll() {
+        let all = sessions.withLock { exchange(&$0, with: [:]) }
+        for (_, kept) in all.sorted(by: { $0.key < $1.key }) { endOnLoop(kept.session) }
     }
 
     /// Answers a follower's request in its session, or begins one for it. Returns false, and does nothing,
@@ -336,7 +343,9 @@ final class FollowerSessions: Sendable {
             }
             for id in silent.keys { sessions[id] = nil }
             let gone = silent.sorted { $0.key < $1.key }.map(\.value.session)
-            if sessions.count >= limit || sessions[id] != nil { return (nil, gone) }
+            if sessions.count >= limit || sessions[id] != nil || longPolls.haveEnded {
+                return (nil, gone)
+            }
             let session = FollowerSession(id: id, connection, context: self)
             sessions[id] = Kept(session: session, lastUsed: now)
             return (session, gone)

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 package import ApusReplication
 internal import Synchronization
 
@@ -8,12 +9,18 @@ internal import Synchronization
 package final class LongPolls: Sendable {
     private let view: CurrentView
     private let ended = Atomic<Bool>(false)
+    private let observers = Guarded<[@Sendable () -> Void]>([])
 
     /// - Parameter view: has the partitions that fetches wait for.
     package init(_ view: CurrentView) { self.view = view }
 
     /// True once nobody is to wait any more.
     var haveEnded: Bool { ended.load(ordering: .acquiring) }
+
+    /// Calls `body` in `end`, once `haveEnded` is true.
+    func whenEnded(_ body: @escaping @Sendable () -> Void) {
+        observers.withLock { $0.append(body) }
+    }
 
     /// Has every fetch that waits answered with what there is, and so each that comes later.
     ///
@@ -25,5 +32,6 @@ package final class LongPolls: Sendable {
         for topic in now.image.topicsByName {
             for partition in now.partitions(of: topic.name) { partition?.wakeAll() }
         }
+        for body in observers.withLock({ exchange(&$0, with: []) }) { body() }
     }
 }
