@@ -23,6 +23,6 @@ import Testing
             return
         }
         #expect(configuration.rack == "süd")
-        #expect(warnings.contains { $0.contains("is UTF-16") } == content.contains(0))
+        #expect(warnings.isEmpty)
     }
 }

@@ -22,7 +22,7 @@ struct NameTests {
     private static func comparesName(_ line: String) -> Bool {
         guard line.contains(" == ") || line.contains(" != ") else { return false }
         let field =
-            #"\.(groupId|memberId|(groupI|i)nstanceId|transactionalId|clientId|rack(Id)?|protocolName)"#
+            #"\.(groupId|memberId|(groupI|i)nstanceId|transactionalId|clientId|rack(Id)?|protocolName|clusterI[Dd])"#
         let form = field + #" [=!]= (?!nil|")|[=!]= [\w$.?]*"# + field + #"(?![\w.?])"#
         return line.range(of: form, options: .regularExpression) != nil
     }

@@ -83,8 +83,17 @@ struct MetaProperties: Sendable, Equatable {
         } catch {
             return .unreadable(error)
         }
+        // A file with a NUL is not typed text, but its other lines may be sound.
+        let typed = TypedText(content)
+        let text = typed?.string ?? content.text ?? ""
         var values: [String: String] = [:]
-        for property in PropertiesFile.parse(content.text ?? "", name: path).properties {
+        for property in PropertiesFile.parse(text, name: path).properties {
+            // Outside a comment, a byte that is not UTF-8 is damage rather than Latin-1.
+            if typed?.encoding == .latin1,
+                (property.key + property.value).utf8.contains(where: { $0 >= 0x80 })
+            {
+                return .damaged(reason: "it is not UTF-8")
+            }
             values[property.key] = property.value
         }
         if let version = values["version"], version != "1" {
@@ -255,7 +264,7 @@ extension MetaProperties {
             }
             if !meta.clusterID.isEmpty {
                 let expected = cluster ?? meta.clusterID
-                guard meta.clusterID == expected else {
+                guard meta.clusterID.exact == expected.exact else {
                     throw .otherCluster(path: path, found: meta.clusterID, expected: expected)
                 }
                 cluster = expected

@@ -139,9 +139,6 @@ package struct DaemonCommandLine: Sendable {
         if let path {
             do {
                 let text = try files.readText(path, limit: Self.fileLimit)
-                if case .utf16 = text.encoding {
-                    warnings.append("\(path) is UTF-16, which Kafka cannot read; save it as UTF-8")
-                }
                 let name = path.split(separator: "/").last.map(String.init) ?? path
                 let parsed = PropertiesFile.parse(text.string, name: name)
                 properties = parsed.properties

@@ -64,7 +64,7 @@ struct Container: Sendable {
         for directory in directories {
             switch try MetaProperties.read(in: directory, files: world.files) {
             case .nothing, .unclaimed: break
-            case .valid(let meta) where !meta.clusterID.utf8.elementsEqual(clusterID.utf8):
+            case .valid(let meta) where meta.clusterID.exact != clusterID.exact:
                 world.log(
                     .warn,
                     "CLUSTER_ID=\(clusterID.printable) has no effect: \(directory) belongs to cluster "

@@ -50,7 +50,7 @@ package struct NodeFormat: Sendable {
                 throw MetaPropertiesError.otherNode(
                     path: path, found: meta.nodeID, expected: configuration.nodeID)
             }
-            if meta.clusterID != clusterID {
+            if meta.clusterID.exact != clusterID.exact {
                 throw MetaPropertiesError.otherCluster(
                     path: path, found: meta.clusterID, expected: clusterID)
             }

@@ -127,7 +127,9 @@ struct CopyCommand: ClusterCommand {
             session.note("topic \"\(target)\" did not exist and was created")
             return original.partitions.count
         }
-        if there.clusterID == known.clusterID, existing.id == original.id, target == source {
+        if there.clusterID?.exact == known.clusterID?.exact, existing.id == original.id,
+            target == source
+        {
             throw UsageError(
                 reason:
                     "this would copy a topic into itself; name a TARGET, or another cluster with --to"

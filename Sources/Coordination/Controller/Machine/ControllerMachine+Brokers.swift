@@ -157,7 +157,7 @@ extension ControllerMachine {
     }
 
     private func check(_ request: BrokerRegistrationRequest) throws(Refusal) {
-        guard request.clusterId == image.clusterID else {
+        guard request.clusterId.exact == image.clusterID.exact else {
             throw Refusal(
                 .inconsistentClusterId,
                 "The broker belongs to cluster '\(request.clusterId)', but this is cluster '\(image.clusterID)'."

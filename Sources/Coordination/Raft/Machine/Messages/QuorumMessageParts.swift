@@ -74,7 +74,7 @@ package struct QuorumMessageError: Error, Sendable, CustomStringConvertible {
     package static func check(
         clusterID: String?, own: String, isMetadataLog: Bool
     ) throws(QuorumMessageError) {
-        if let clusterID, clusterID != own {
+        if let clusterID, clusterID.exact != own.exact {
             throw QuorumMessageError(
                 code: .inconsistentClusterId,
                 description: "expected a request for cluster \(own), found one for \(clusterID)")
