@@ -40,6 +40,7 @@ let package = Package(
     name: "apus",
     products: [
         .library(name: "LogCore", targets: ["LogCore"]),
+        .library(name: "ApusServer", targets: ["ApusServer", "LogCore"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "apus", targets: ["apus"]),
@@ -178,5 +179,9 @@ let package = Package(
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("TidyTests", []),
+        // The tests of an example package. They run here because that package would build the server again.
+        .testTarget(
+            name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],
+            path: "Examples/Nodes/Tests/OrderTests", packageAccess: false, swiftSettings: settings),
     ]
 )

@@ -43,6 +43,16 @@ package struct ConfigurationLoader {
         return (BrokerConfiguration(layers: loader.layers, addresses: addresses), loader.warnings)
     }
 
+    /// The same for settings by name.
+    package static func load(
+        _ settings: [String: String], hostName: String
+    ) throws(ConfigurationProblems) -> (configuration: BrokerConfiguration, warnings: [String]) {
+        let properties = settings.sorted { $0.key < $1.key }.map {
+            Property(key: $0.key, value: $0.value, origin: "settings")
+        }
+        return try load(properties, hostName: hostName)
+    }
+
     private init(hostName: String) { self.hostName = hostName }
 
     /// What settings that are right by themselves say together, and what is wrong between them: for
@@ -176,10 +186,7 @@ extension BrokerConfiguration {
     package init(
         _ settings: [String: String] = [:], hostName: String = "localhost"
     ) throws(ConfigurationProblems) {
-        let properties = settings.sorted { $0.key < $1.key }.map {
-            Property(key: $0.key, value: $0.value, origin: "settings")
-        }
-        self = try ConfigurationLoader.load(properties, hostName: hostName).configuration
+        self = try ConfigurationLoader.load(settings, hostName: hostName).configuration
     }
 }
 

@@ -199,7 +199,7 @@ internal import Testing
 
     @Test("whoever follows and whoever produces go on where they were after a restart")
     func restart() throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         let server = ["--bootstrap-server", broker.address, "--timeout", "10m"]
         let create = try start(["topic", "create", "t"] + server, output: Pipe())
         create.waitUntilExit()

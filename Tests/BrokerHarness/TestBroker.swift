@@ -11,7 +11,7 @@ package final class TestBroker: Sendable {
     private let directory: String
     private let settings: [String]
     /// nil while it is stopped.
-    private let running: Mutex<Broker?>
+    private let running: Mutex<(any RunningNode)?>
 
     /// An address where nobody listens: the system gives this port to no one, while one that has just been
     /// closed may be another test's by now.
@@ -26,13 +26,13 @@ package final class TestBroker: Sendable {
 
     /// - Parameters:
     ///   - settings: `key=value`, as in a properties file.
-    ///   - port: for a broker that will be started again, a `LoopbackPort`; else a free one.
+    ///   - port: for a broker that will be started again, a `freePort`; else any.
     package init(_ settings: [String] = [], port: UInt16 = 0) throws {
         let world = World.posix(log: Mute())
         directory = "/tmp/apus-client-\(UUID128.random(world.random))"
         try world.files.createDirectory(directory)
         let defaults = [
-            "log.dirs=\(directory)/data",
+            "log.dirs=\(directory)/data", "num.network.threads=1",
             // Records of tests are years old, and a test may take long on a machine that is busy.
             "log.retention.ms=-1",
             "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2",
@@ -52,7 +52,7 @@ package final class TestBroker: Sendable {
         PosixFileSystem().removeTree(directory)
     }
 
-    private static func start(_ settings: [String], port: UInt16) throws -> Broker {
+    private static func start(_ settings: [String], port: UInt16) throws -> any RunningNode {
         let world = World.posix(log: Mute())
         let listener = "listeners=PLAINTEXT://127.0.0.1:\(port)"
         let hasListeners = settings.contains { $0.hasPrefix("listeners=") }
@@ -61,16 +61,11 @@ package final class TestBroker: Sendable {
             return Property(key: String(parts[0]), value: String(parts[1]), origin: "test")
         }
         let configuration = try ConfigurationLoader.load(properties, hostName: "localhost")
-        let network = try EventLoopGroup(count: 1, world: world)
-        do {
-            return try Broker.start(
-                configuration.configuration, world: world, network: network
-            ) { _ in }
-        } catch {
-            network.shutdown(drainMilliseconds: 0)
-            throw error
-        }
+        return try NodeLauncher(configuration.configuration).start(in: world) { _ in }
     }
+
+    /// A port for a broker that will be started again.
+    package static func freePort() throws -> UInt16 { try LoopbackPort.free() }
 
     /// Stops it, so that its port answers no more.
     package func stop() {

@@ -85,7 +85,7 @@ struct GroupConsumerTests {
 
     @Test("what is committed outlives the members and the broker; what is not comes again")
     func commits() async throws {
-        let broker = try broker(port: LoopbackPort.free())
+        let broker = try broker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             try await TestRecords.append(
                 10, to: partition(0), from: Timestamp(1000), try await made(cluster))

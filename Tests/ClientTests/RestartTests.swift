@@ -40,7 +40,7 @@ struct RestartTests {
 
     @Test("a consumer reads on where it was: each record once, in order")
     func consumer() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             let producer = Producer(cluster, ProducerConfiguration())
             let consumer = Consumer(cluster, ConsumerConfiguration())
@@ -60,7 +60,7 @@ struct RestartTests {
 
     @Test("what a producer had under way, and what it takes meanwhile, is there once, in order")
     func producer() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             var configuration = ProducerConfiguration()
             configuration.batchBytes = 500
@@ -90,7 +90,7 @@ struct RestartTests {
 
     @Test("changes are made once the broker is back")
     func change() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             _ = try await cluster.describe(topics: [])
             try await withOutage(of: broker) {

@@ -24,7 +24,7 @@ struct GuideTests {
 
     @Test(
         "each piece of Swift in a guide is part of a program in Examples",
-        arguments: ["README.md", "docs/embedding.md"])
+        arguments: ["README.md", "docs/embedding.md", "docs/nodes.md"])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))
         #expect(!snippets.isEmpty)

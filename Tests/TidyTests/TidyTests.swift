@@ -59,6 +59,7 @@ struct TidyTests {
     func concurrency() {
         let below = written.filter { file in
             !["Client", "apus"].contains(file.module) && !file.components.contains("Embedded")
+                && !file.components.contains("Embedding")
         }
         expectNone(
             lines(of: below) { _, line in

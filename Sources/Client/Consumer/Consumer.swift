@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// How a consumer reads.

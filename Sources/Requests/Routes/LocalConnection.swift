@@ -7,7 +7,14 @@ final class LocalConnection: Connection, Sendable {
     let loop: any EventLoop
     let peerAddress: String
     let listenerName: String
-    private let answer: Guarded<(@Sendable ([Payload]) -> Void)?>
+    /// nil once the request is answered or given up.
+    private let open: Guarded<Open?>
+
+    private struct Open {
+        let answer: @Sendable ([Payload]) -> Void
+        /// Run if the connection is closed before the response.
+        var endings: [@Sendable () -> Void] = []
+    }
 
     /// - Parameter answer: called once, on the loop, with the frame; with nothing if the connection is closed instead.
     init(
@@ -18,20 +25,31 @@ final class LocalConnection: Connection, Sendable {
         self.loop = loop
         peerAddress = address
         listenerName = listener
-        self.answer = Guarded(answer)
+        open = Guarded(Open(answer: answer))
     }
 
-    var peer: String { "the console for \(peerAddress)" }
-    var isClosed: Bool { answer.withLock { $0 == nil } }
+    var peer: String { "this process, for \(peerAddress)" }
+    var isClosed: Bool { open.withLock { $0 == nil } }
 
     func reserveReply() -> ReplySlot { ReplySlot(sequence: 0) }
     func complete(_: ReplySlot, with payloads: [Payload]) { send(payloads) }
-    func send(_ payloads: [Payload]) { answer.withLock { $0.take() }?(payloads) }
     func whenSent(_ body: @escaping @Sendable () -> Void) { loop.execute(body) }
-    func close(_: String) { loop.enter { self.send([]) } }
 
-    // No request follows, and its sender never leaves.
-    func whenEnding(_: ReplySlot, _: ReplyWait, _: @escaping @Sendable () -> Void) {}
+    func send(_ payloads: [Payload]) { open.withLock { $0.take() }?.answer(payloads) }
+
+    func whenEnding(_: ReplySlot, _: ReplyWait, _ body: @escaping @Sendable () -> Void) {
+        open.withLock { $0?.endings.append(body) }
+    }
+
+    func close(_: String) {
+        loop.enter { [self] in
+            guard let last = open.withLock({ $0.take() }) else { return }
+            for ending in last.endings { ending() }
+            last.answer([])
+        }
+    }
+
+    // No request follows.
     func mute() {}
     func unmute() {}
     func finish(_: String) {}

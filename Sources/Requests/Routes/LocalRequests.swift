@@ -43,44 +43,13 @@ package final class LocalRequests: Sendable {
             apiKey: Request.apiKey, version: version, correlationID: 0, clientID: clientID,
             principal: user.map { Principal(user: $0) } ?? .anonymous)
         guard let broker, broker != view.now.settings.nodeID else {
-            return serve(request, head, from: address, answer)
+            let route = LocalRoute(
+                router, on: peers.loop, listener: view.now.settings.interBrokerListenerName,
+                world: world, lane: .requests)
+            return route.prepare(request, head, from: address, answer: answer).start()
         }
         guard let request = request as? any GuardedRequest else { return answer(nil) }
         relay(request, head, from: address, to: broker) { answer($0 as? Request.Response) }
-    }
-
-    private func serve<Request: RequestMessage>(
-        _ request: Request, _ head: RequestHead, from address: String,
-        _ answer: @escaping @Sendable (Request.Response?) -> Void
-    ) {
-        guard
-            let frame = request.frame(
-                version: head.version, correlationID: 0, clientID: clientID
-            ).flatMap(Self.content)
-        else { return answer(nil) }
-        let connection = LocalConnection(
-            id: world.random.next(), on: peers.loop, from: address,
-            listener: view.now.settings.interBrokerListenerName
-        ) { [world] payloads in
-            let isTaken = world.background.submit(to: .requests) {
-                var reader = ByteReader(Self.content(payloads) ?? .empty)
-                let header = try? ResponseHeader(
-                    from: &reader, apiKey: head.apiKey, apiVersion: head.version)
-                answer(
-                    header == nil
-                        ? nil : try? Request.Response(from: &reader, version: head.version))
-            }
-            if !isTaken { answer(nil) }
-        }
-        peers.loop.execute { [router] in router.serve(frame, on: connection, as: head.principal) }
-    }
-
-    /// A frame without its length, in one piece. Reads the records in it from their files.
-    private static func content(_ payloads: [Payload]) -> Bytes? {
-        var queue = WriteQueue()
-        queue.append(payloads)
-        guard let frame = try? queue.take(upTo: queue.count), frame.count >= 4 else { return nil }
-        return frame.slice(4..<frame.count)
     }
 
     private func relay(

@@ -148,6 +148,15 @@ package final class RequestRouter: ConnectionHandler, Sendable {
         self.meters = meters
     }
 
+    /// A router with the same handlers to which ACLs and quotas do not apply.
+    package func unrestricted() -> RequestRouter {
+        let rules = AnswerRules(
+            maximumMemory: rules.maximumMemory, maximumElements: rules.maximumElements,
+            background: rules.background, peerLog: rules.peerLog)
+        return RequestRouter(
+            routes.compactMap { $0 }, announced: announced, log: log, rules: rules, meters: meters)
+    }
+
     /// A new connection is given to this router.
     package func opened(_ connection: any Connection) { meters?.opened(connection) }
 

@@ -24,10 +24,10 @@ package final class Broker: Sendable {
     /// Where metrics are shown, with the port that was taken; nil where they are not.
     package var metricsListener: ListenerAddress? { metrics?.listener }
 
-    private let network: any Network
-    private let storage: Storage
+    let network: any Network
+    let storage: Storage
     private let epoch: BrokerEpoch
-    private let member: MetadataMember
+    let member: MetadataMember
     /// nil where there can be no other controller.
     private let heartbeats: Heartbeats?
     private let diskWatch: DiskWatch?
@@ -40,6 +40,10 @@ package final class Broker: Sendable {
     private let housekeeping: Housekeeping
     private let compaction: Compaction
     private let metrics: MetricsService?
+    /// One for all loops, or one for each.
+    let routers: [RequestRouter]
+
+    var view: CurrentView { partitions.view }
 
     /// What the broker knows of its cluster.
     package var image: MetadataImage { member.feed.image }
@@ -57,13 +61,14 @@ package final class Broker: Sendable {
     package static func start(
         _ configuration: BrokerConfiguration, world: World, network: any Network,
         connectionLimits: ConnectionLimits = ConnectionLimits(), memory: MemoryShares? = nil,
+        interruption: StartInterruption = StartInterruption(),
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) -> Broker {
         let security = try NodeSecurity.load(configuration, world, network, memory: memory)
         let metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
         let (storage, clusterID) = try Storage.open(
-            configuration, world, network, security, memory: memory)
+            configuration, world, network, security, interruption, memory: memory)
         do throws(StartError) {
             let member = try MetadataMember(
                 configuration, storage, clusterID: clusterID, network: network, security: security,
@@ -71,7 +76,7 @@ package final class Broker: Sendable {
             do throws(StartError) {
                 return try Broker(
                     configuration, clusterID, storage, member, metrics, network, connectionLimits,
-                    memory, failed)
+                    memory, interruption, failed)
             } catch {
                 member.stop()
                 throw error
@@ -87,6 +92,7 @@ package final class Broker: Sendable {
         _ configuration: BrokerConfiguration, _ clusterID: String, _ storage: Storage,
         _ member: MetadataMember, _ metrics: MetricsService?, _ network: any Network,
         _ connectionLimits: ConnectionLimits, _ memory: MemoryShares?,
+        _ interruption: StartInterruption,
         _ failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         let (world, peers) = (storage.world, member.security.brokers(over: network))
@@ -99,7 +105,7 @@ package final class Broker: Sendable {
             configuration: configuration,
             advertised: configuration.advertisedListeners(at: bound.map(\.endpoint.port)),
             storage: storage, member: member)
-        let epoch = try Self.register(registration, network)
+        let epoch = try Self.register(registration, network, interruption)
         let partitions = PartitionSet(
             node: configuration.nodeID, storage: storage, configuration: configuration,
             world: world, network: peers, clusterID: clusterID,
@@ -127,22 +133,18 @@ package final class Broker: Sendable {
             throttles.use($0)
         }
         let succession = Succession(node: configuration.nodeID, epoch: epoch, failed: failed)
-        let isPublished = network.wait { done in
-            member.feed.publish { image, changes in
-                if succession.hasHappened(in: image) { return }
-                publication.publish(image, changes)
-                throttles.use(image.clientQuotas)
-            } then: {
-                done()
-            }
+        try Self.publish(member.feed, to: partitions, coordinators, network, interruption) {
+            image, changes in
+            if succession.hasHappened(in: image) { return }
+            publication.publish(image, changes)
+            throttles.use(image.clientQuotas)
         }
-        if !isPublished { throw .cutShort }
         storage.logUnclaimed(partitions.view.now.image, node: configuration.nodeID)
 
         longPolls = LongPolls(partitions.view)
         moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication)
-        let routers = BrokerRoutes.routers(
+        routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
@@ -240,16 +242,31 @@ extension Broker {
     }
 
     private static func register(
-        _ registration: Registration, _ network: any Network
+        _ registration: Registration, _ network: any Network, _ interruption: StartInterruption
     ) throws(StartError) -> BrokerEpoch {
         let outcome = Mutex(Result<BrokerEpoch, StartError>.failure(.cutShort))
-        _ = network.wait { done in
+        try interruption.wait(on: network) { done in
             registration.run { result in
                 outcome.withLock { $0 = result }
                 done()
             }
         }
         return try outcome.withLock { $0 }.get()
+    }
+
+    /// Blocks until the first image is published. If the start is interrupted, it stops what acts on images.
+    private static func publish(
+        _ feed: MetadataFeed, to partitions: PartitionSet, _ coordinators: Coordinators,
+        _ network: any Network, _ interruption: StartInterruption,
+        _ publish: @escaping MetadataFeed.Publish
+    ) throws(StartError) {
+        do throws(StartError) {
+            try interruption.wait(on: network) { feed.publish(publish, then: $0) }
+        } catch {
+            partitions.stop()
+            coordinators.stop()
+            throw error
+        }
     }
 
     private static func handlers(

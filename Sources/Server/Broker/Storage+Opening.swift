@@ -17,12 +17,14 @@ extension Storage {
     /// they do, or until all of them found one.
     static func open(
         _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
-        _ security: NodeSecurity, memory: MemoryShares? = nil
+        _ security: NodeSecurity, _ interruption: StartInterruption = StartInterruption(),
+        memory: MemoryShares? = nil
     ) throws(StartError) -> (Storage, clusterID: String) {
         var opening = StorageOpening(configuration: configuration, world: world)
         opening.producerBytes = memory?.producers ?? .max
         let search = ClusterSearch(
-            configuration: configuration, world: world, network: network, security: security)
+            configuration: configuration, world: world, network: network, security: security,
+            interruption: interruption)
         do {
             return try opening.run(search)
         } catch {

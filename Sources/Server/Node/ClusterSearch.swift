@@ -20,6 +20,7 @@ struct ClusterSearch {
     let world: World
     let network: any Network
     let security: NodeSecurity
+    let interruption: StartInterruption
 
     private var home: String { configuration.metadataLogDirectory }
     private var isController: Bool { configuration.roles.contains(.controller) }
@@ -120,8 +121,7 @@ struct ClusterSearch {
 
     /// Refuses to join a cluster other than the one that this node was told to expect.
     private func checkExpected(_ clusterID: String) throws {
-        guard let expected = configuration.initialClusterID,
-            !expected.utf8.elementsEqual(clusterID.utf8)
+        guard let expected = configuration.initialClusterID, expected.exact != clusterID.exact
         else { return }
         throw StartError.meta(
             "the controllers belong to cluster \(clusterID.printable), but CLUSTER_ID is "
@@ -187,9 +187,8 @@ extension ClusterSearch {
         let router = ControllerRoutes.router(
             founder: founder, access: security.accessGuard { nil }, log: world.log)
         for listener in bound { listener.accept { [security] in security.handler(of: $0, router) } }
-        guard own.wait(for: { founder.start($0) }), let decision = founder.decision else {
-            throw StartError.cutShort
-        }
+        try interruption.wait(on: own) { founder.start($0) }
+        guard let decision = founder.decision else { throw StartError.cutShort }
         return decision
     }
 }
@@ -226,8 +225,8 @@ extension ClusterSearch {
                 }
             }
         }
-        let isDone = own.wait { done in loop.execute { ask(0, done) } }
-        guard isDone, let clusterID = found.withLock({ $0 }) else { throw StartError.cutShort }
+        try interruption.wait(on: own) { done in loop.execute { ask(0, done) } }
+        guard let clusterID = found.withLock({ $0 }) else { throw StartError.cutShort }
         try checkExpected(clusterID)
         world.log(.info, "this broker joins cluster \(clusterID)")
         return clusterID

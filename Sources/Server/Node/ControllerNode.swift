@@ -34,13 +34,15 @@ package final class ControllerNode: RunningNode {
     /// - Parameter failed: called, from any thread, when the metadata log is lost to this node.
     package init(
         _ configuration: BrokerConfiguration, world: World, network: any Network,
+        interruption: StartInterruption = StartInterruption(),
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
         self.network = network
         let security = try NodeSecurity.load(configuration, world, network)
         metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
-        (storage, clusterID) = try Storage.open(configuration, world, network, security)
+        (storage, clusterID) = try Storage.open(
+            configuration, world, network, security, interruption)
         nodeID = configuration.nodeID
         do throws(StartError) {
             member = try MetadataMember(

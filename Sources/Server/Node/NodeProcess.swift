@@ -1,4 +1,3 @@
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRequests
 internal import ApusSettings
@@ -80,9 +79,11 @@ package enum NodeProcess {
                 stop.wake()
             }.detach()
             let configuration = try container?.prepare(configuration, world) ?? configuration
-            let node = try start(configuration, world) { reason in
+            let launcher = NodeLauncher(configuration)
+            if let bytes = launcher.memoryBytes { PosixProcess.keepHeapSmall(within: bytes) }
+            let node = try launcher.start(in: world) { reason in
                 if !isStarted.load(ordering: .acquiring) {
-                    PosixProcess.write("\(daemon): \(reason)\n", to: .error)
+                    report(reason, daemon)
                     _exit(1)
                 }
                 failure.withLock { $0 = $0 ?? reason }
@@ -111,30 +112,9 @@ package enum NodeProcess {
                 .info, isClean ? "stopped cleanly" : "stopped; the next start checks the logs")
             return isClean ? 0 : 1
         } catch {
-            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            report("\(error)", daemon)
             return 1
         }
-    }
-
-    private static func start(
-        _ configuration: BrokerConfiguration, _ world: World,
-        failed: @escaping @Sendable (String) -> Void
-    ) throws -> any RunningNode {
-        guard configuration.roles.contains(.broker) else {
-            // It serves no clients; other nodes have a loop of their own.
-            let network = try EventLoopGroup(count: 1, world: world)
-            return try ControllerNode(configuration, world: world, network: network, failed: failed)
-        }
-        let limits = ConnectionLimits(configuration)
-        let bytes = configuration.memoryMax ?? PosixProcess.memoryLimit() / 2
-        PosixProcess.keepHeapSmall(within: bytes)
-        let memory = MemoryShares(configuration, of: bytes)
-        let network = try EventLoopGroup(
-            count: configuration.networkThreads ?? PosixProcess.processorCount, world: world,
-            limits: limits, memory: memory.network)
-        return try Broker.start(
-            configuration, world: world, network: network, connectionLimits: limits, memory: memory,
-            failed: failed)
     }
 
     private static func run(
@@ -145,7 +125,7 @@ package enum NodeProcess {
             PosixProcess.write(try recovery.run(world), to: .output)
             return 0
         } catch {
-            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            report("\(error)", daemon)
             return 1
         }
     }
@@ -160,8 +140,17 @@ package enum NodeProcess {
                     + "\(format.clusterID)\n", to: .output)
             return 0
         } catch {
-            PosixProcess.write("\(daemon): \(error)\n", to: .error)
+            report("\(error)", daemon)
             return 1
         }
+    }
+
+    /// Says why the process ends. The reason may quote stored data or another node.
+    private static func report(_ reason: String, _ daemon: DaemonCommandLine.Daemon) {
+        PosixProcess.write(errorLine(reason, daemon), to: .error)
+    }
+
+    package static func errorLine(_ reason: String, _ daemon: DaemonCommandLine.Daemon) -> String {
+        "\(daemon): \(reason.printable)\n"
     }
 }

@@ -183,6 +183,12 @@ public struct Appended: Sendable, Hashable {
 
     /// The first record's offset; the record's, where it was one.
     public var offset: Int64 { offsets.lowerBound }
+
+    package init(partition: Int, offsets: Range<Int64>, timestamp: Int64) {
+        self.partition = partition
+        self.offsets = offsets
+        self.timestamp = timestamp
+    }
 }
 
 /// What an append promises when it returns.

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 extension LogStore {
     /// How a store runs. The defaults suit nearly everyone.
@@ -95,12 +95,16 @@ extension LogStore.Recovery {
 }
 
 /// The log lines of the engine, given to the program.
-struct MessageLog: LogSink {
-    let handler: (@Sendable (LogStore.MessageLevel, String) -> Void)?
+package struct MessageLog: LogSink {
+    private let handler: (@Sendable (LogStore.MessageLevel, String) -> Void)?
 
-    var minimum: LogLevel { .info }
+    package init(handler: (@Sendable (LogStore.MessageLevel, String) -> Void)?) {
+        self.handler = handler
+    }
 
-    func write(_ level: LogLevel, _ line: String) {
+    package var minimum: LogLevel { .info }
+
+    package func write(_ level: LogLevel, _ line: String) {
         let line = line.printable
         switch level {
         case .debug: break

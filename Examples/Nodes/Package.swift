@@ -1,0 +1,14 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+let package = Package(
+    name: "Nodes",
+    dependencies: [.package(name: "apus", path: "../..")],
+    targets: [
+        .executableTarget(
+            name: "KeyValue",
+            dependencies: [.product(name: "ApusServer", package: "apus")]),
+        .testTarget(
+            name: "OrderTests", dependencies: [.product(name: "ApusServer", package: "apus")]),
+    ]
+)
