@@ -125,7 +125,8 @@ extension BrokerCalls {
         try await withThrowingTaskGroup(of: Value?.self) { group in
             group.addTask { try await self.call(prepare) }
             group.addTask {
-                try await Task.sleep(until: deadline)
+                // In short steps: a cancelled sleep keeps its memory until it would have ended.
+                while .now < deadline { try await Self.pause() }
                 return nil
             }
             defer { group.cancelAll() }

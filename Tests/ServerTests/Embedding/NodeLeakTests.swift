@@ -18,8 +18,16 @@ struct NodeLeakTests {
 
 private struct NodeCycles {
     private let count = PosixProcess.variable("APUS_NODE_CYCLES").flatMap { Int($0) } ?? 3
-    /// What the runtime's caches and Dispatch's threads may add, whatever the number of cycles.
-    private static let memorySlack = 256 << 10
+
+    /// What the runtime's caches may add, whatever the number of cycles. Each of Dispatch's threads keeps up
+    /// to 1,024 used work items.
+    private var memorySlack: Int {
+        get throws {
+            let dispatchThreads =
+                try PosixFileSystem().list("/proc/self/task").count - threadIDs.count
+            return (128 + 96 * dispatchThreads) << 10
+        }
+    }
 
     func check() async throws {
         // A test runner may have ignored it.
@@ -34,9 +42,8 @@ private struct NodeCycles {
         try await until { try threadIDs.isSubset(of: threads) }
         #expect(try descriptorCount == descriptors)
         let growth = try memoryInUse() - memory
-        #expect(growth < Self.memorySlack)
+        #expect(try growth < memorySlack, "the heap grew by \(growth) bytes")
         #expect(processSettings == settings)
-        print("\(count) cycles: the heap grew by \(growth) bytes")
     }
 
     private func run(singleNodes: Int, clusters: Int) async throws {
