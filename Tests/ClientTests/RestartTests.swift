@@ -45,7 +45,7 @@ struct RestartTests {
 
     @Test("a consumer reads on where it was: each record once, in order")
     func consumer() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             let kafka = cluster.kafka()
             var seen: [String?] = []
@@ -69,7 +69,7 @@ struct RestartTests {
 
     @Test("what a producer had under way, and what it takes meanwhile, is there once, in order")
     func producer() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             let reports = Reports()
             let kafka = cluster.kafka { ($0.batchSize, $0.interceptors) = (500, [reports]) }
@@ -96,7 +96,7 @@ struct RestartTests {
 
     @Test("changes are made once the broker is back")
     func change() async throws {
-        let broker = try TestBroker(port: LoopbackPort.free())
+        let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             _ = try await cluster.describe(topics: [])
             try await withOutage(of: broker) {

@@ -103,7 +103,7 @@ struct TransactionScopeTests {
     @Test("a transaction outlasts restarts of its broker")
     func restart() async throws {
         let broker = try TestBroker(
-            ["transaction.state.log.num.partitions=1"], port: LoopbackPort.free())
+            ["transaction.state.log.num.partitions=1"], port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 1))
             try await until { (try? await cluster.topic("t")) != nil }

@@ -1,22 +1,21 @@
-internal import ApusPrimitives
-internal import ApusRecordFormat
+package import ApusPrimitives
 
 /// Which batches of one fetch belong to transactions that were aborted (KIP-98).
 ///
 /// Invariant: a producer is in `open` from the first offset of its aborted transaction until the
 /// marker that ends it.
-struct AbortedTransactions: Sendable {
+package struct AbortedTransactions: Sendable {
     /// In the order of first offsets.
     private var coming: ArraySlice<(producer: ProducerID, first: Offset)>
     private var open: Set<ProducerID> = []
 
     /// - Parameter listed: in any order; empty for `read_uncommitted`.
-    init(_ listed: [(producer: ProducerID, first: Offset)]) {
+    package init(_ listed: [(producer: ProducerID, first: Offset)]) {
         coming = listed.sorted { $0.first < $1.first }[...]
     }
 
     /// Whether the batch's records are to be shown. Batches come in their order.
-    mutating func admits(_ batch: RecordBatch) throws(BatchError) -> Bool {
+    package mutating func admits(_ batch: RecordBatch) throws(BatchError) -> Bool {
         let header = batch.header
         while let next = coming.first, next.first <= header.lastOffset {
             open.insert(next.producer)
