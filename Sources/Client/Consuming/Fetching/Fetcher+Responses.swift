@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 extension Fetcher {
