@@ -26,7 +26,7 @@ final class BrokerWatch {
         /// When the last connection was opened; nil if the broker was never reached.
         var connected: MonotonicTime?
         /// Grows with each connection that ends within a second, or is refused before the first one.
-        var backoff = Backoff(2 * shortDelay...longDelay)
+        var backoff = Backoff(shortDelay...longDelay)
         var refusals = 0
 
         init(_ broker: BrokerImage, at endpoint: Endpoint, on loop: any EventLoop) {

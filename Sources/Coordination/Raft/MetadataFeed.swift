@@ -225,8 +225,11 @@ package final class MetadataFeed: Sendable {
             return !state.isRunning
         }
         guard mustStart else { return }
-        let isTaken = log.world.background.submit(to: .publication) { [self] in run() }
-        if !isTaken { fail("cannot follow the metadata log: the background queue is full") }
+        if !submitRun() { fail("cannot follow the metadata log: the background queue is full") }
+    }
+
+    private func submitRun() -> Bool {
+        log.world.background.submit(to: .publication) { [self] in run() }
     }
 
     private func show(_ newest: MetadataImage) {
@@ -261,6 +264,9 @@ package final class MetadataFeed: Sendable {
             for follower in followers.withLock({ $0 }) { follower(before, replay.published) }
             for waiter in state.withLock({ $0.finish(work) }) { waiter(replay) }
             if let replayed = work.replayed { self.replayed(replayed) }
+            // Other jobs of the lane must get their turn, however fast records are committed.
+            let isBehind = state.withLock { $0.applied < $0.committed ?? .zero }
+            if isBehind, submitRun() { return }
         }
         state.withLock { $0.ended }?.run()
     }

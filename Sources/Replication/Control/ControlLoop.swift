@@ -4,11 +4,13 @@ internal import ApusPrimitives
 
 /// The state that a broker's partitions share, and the loop that owns it. Any thread may send it an input.
 ///
-/// That loop also carries heartbeats, so nothing here touches a file. Its inputs are values that the
-/// publication lane has computed, and partitions that have a proposal.
+/// That loop also carries heartbeats, so nothing on it touches a file or takes a partition's lock, which an append
+/// holds while it writes. Its inputs are values that the publication lane has computed. In-sync proposals need
+/// those locks, so they have a scope of their own on a client loop.
 struct ControlLoop: Sendable {
     /// Ends when the broker stops.
     let scope: Scope
+    private let proposalScope: Scope
     private let fetchers: LoopBound<FetcherSet>
     private let reports: LoopBound<DirectoryReports>
     private let proposals: LoopBound<InSyncProposals>
@@ -25,14 +27,17 @@ struct ControlLoop: Sendable {
         reports = LoopBound(
             DirectoryReports(node: node, epoch: epoch, cluster: cluster, scope: scope),
             on: scope.loop)
+        proposalScope = Scope(on: network.loops[0])
         proposals = LoopBound(
-            InSyncProposals(node: node, epoch: epoch, cluster: cluster, scope: scope),
-            on: scope.loop)
+            InSyncProposals(node: node, epoch: epoch, cluster: cluster, scope: proposalScope),
+            on: proposalScope.loop)
     }
 
     /// Has a partition's open proposal sent. It keeps nothing that refers to the view, so partitions may hold it.
     var propose: @Sendable (Partition) -> Void {
-        { [scope, proposals] partition in scope.execute { proposals.value.add(partition) } }
+        { [proposalScope, proposals] partition in
+            proposalScope.execute { proposals.value.add(partition) }
+        }
     }
 
     /// Assigns the partitions to the fetchers of their leaders. Takes their locks, so not for the loop.
@@ -48,11 +53,16 @@ struct ControlLoop: Sendable {
     /// Tells the controller in which log directories replicas are, unless it knows.
     func report(_ places: ReplicaPlaces) { scope.execute { reports.value.add(places) } }
 
-    func stop() {
-        scope.execute {
+    /// Calls `done` when the end of every fetcher is queued on its loop.
+    func stop(_ done: @escaping @Sendable () -> Void) {
+        proposalScope.execute {
+            proposalScope.end()
+            proposals.value.removeAll()
+        }
+        scope.loop.execute {
             scope.end()
             fetchers.value.stop()
-            proposals.value.removeAll()
+            done()
         }
     }
 }

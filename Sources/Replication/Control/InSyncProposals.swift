@@ -2,7 +2,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Sends the leaders' proposals for in-sync sets to the controller, and applies its responses. The control loop
+/// Sends the leaders' proposals for in-sync sets to the controller, and applies its responses. One client loop
 /// owns it.
 ///
 /// One request is under way at a time. A proposal is read from its partition only when the request is built, so an

@@ -76,14 +76,22 @@ package final class Publication: Sendable {
     func retry() {
         scope.execute { [self] in
             let retries = retries.value
-            if retries.isQueued { return }
+            // The queued one may have failed already.
+            if retries.isQueued { return retryLater() }
             let job: @Sendable () -> Void = { [self] in
                 if scope.isOpen { change { partitions.retry() } }
             }
             retries.isQueued = scope.submit(to: .publication, of: world.background, job) { _ in
                 retries.isQueued = false
             }
+            if !retries.isQueued { retryLater() }
         }
+    }
+
+    /// On the control loop.
+    private func retryLater() {
+        let time = scope.loop.now.adding(milliseconds: Self.retryMilliseconds)
+        retries.value.alarm.set(noLaterThan: time) { [self] in retry() }
     }
 
     /// - Parameter body: returns whether anything has changed.
@@ -97,9 +105,6 @@ package final class Publication: Sendable {
         }
         guard lacksRoom else { return }
         // A partition whose leader has no log is offline, so it does not wait for housekeeping.
-        scope.execute { [self] in
-            let time = scope.loop.now.adding(milliseconds: Self.retryMilliseconds)
-            retries.value.alarm.set(noLaterThan: time) { [self] in retry() }
-        }
+        scope.execute { [self] in retryLater() }
     }
 }

@@ -113,8 +113,8 @@ package final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
-    /// Ends fetching, proposals, reports and moves.
-    package func stop() { control.stop() }
+    /// Ends fetching, proposals, reports and moves. The network may be shut down after `done`.
+    package func stop(_ done: @escaping @Sendable () -> Void = {}) { control.stop(done) }
 
     /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
     /// anew that are damaged, where others have the records. Returns whether there were any.

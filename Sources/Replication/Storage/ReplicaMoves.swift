@@ -34,6 +34,7 @@ package final class ReplicaMoves: Sendable {
         case cancelled
         /// Records that were copied may be gone from the source.
         case truncated
+        case laneIsFull
         case failed(String)
     }
     private typealias Completion = @Sendable (Failure?) -> Void
@@ -44,7 +45,8 @@ package final class ReplicaMoves: Sendable {
     private static let attempts = 3
     /// Copying repeats, at most `passes` times, until a pass takes less than `passMilliseconds`.
     private static let (passes, passMilliseconds): (Int, Int64) = (50, 500)
-    private static let laneIsFull = Failure.failed("the background queue is full")
+    /// Delay before an attempt is repeated that a background lane had no room for.
+    private static let retryMilliseconds: Int64 = 1000
 
     private let storage: Storage
     private let view: CurrentView
@@ -118,30 +120,36 @@ package final class ReplicaMoves: Sendable {
     }
 
     private func start(_ move: Move, attempt: Int) {
-        let done: Completion = publication.scope.callback { [self] failure in
-            if case .truncated = failure, attempt < Self.attempts {
-                return start(move, attempt: attempt + 1)
-            }
-            let (id, path) = (move.partition.id, move.target.path)
-            if schedule.value.targets[id] == nil { shown.withLock { _ = $0.ids.remove(id) } }
-            switch failure {
-            case nil: world.log(.info, "replica \(id) has moved to \(path)")
-            case .cancelled: world.log(.info, "replica \(id) stays where it is")
-            case .truncated:
-                world.log(
-                    .error,
-                    "replica \(id) cannot be moved to \(path): the copied records were repeatedly truncated"
-                )
-            case .failed(let reason):
-                world.log(.error, "replica \(id) cannot be moved to \(path): \(reason)")
-            }
-            move.scope.end()
-            schedule.value.running = nil
-            startNext()
+        let done: Completion = publication.scope.callback { [self] in
+            ended(move, attempt: attempt, $0)
         }
         if !world.background.submit(to: .cleaning, { [self] in run(move, done) }) {
-            done(Self.laneIsFull)
+            done(.laneIsFull)
         }
+    }
+
+    private func ended(_ move: Move, attempt: Int, _ failure: Failure?) {
+        let (id, path) = (move.partition.id, move.target.path)
+        switch failure {
+        case .laneIsFull:
+            return publication.scope.schedule(after: Self.retryMilliseconds) { [self] in
+                start(move, attempt: attempt)
+            }
+        case .truncated where attempt < Self.attempts: return start(move, attempt: attempt + 1)
+        case nil: world.log(.info, "replica \(id) has moved to \(path)")
+        case .cancelled: world.log(.info, "replica \(id) stays where it is")
+        case .truncated:
+            world.log(
+                .error,
+                "replica \(id) cannot be moved to \(path): the copied records were repeatedly truncated"
+            )
+        case .failed(let reason):
+            world.log(.error, "replica \(id) cannot be moved to \(path): \(reason)")
+        }
+        if schedule.value.targets[id] == nil { shown.withLock { _ = $0.ids.remove(id) } }
+        move.scope.end()
+        schedule.value.running = nil
+        startNext()
     }
 
     // MARK: In the background
@@ -176,6 +184,8 @@ package final class ReplicaMoves: Sendable {
                 if world.clock.monotonic() < end { break }
             }
             let isTaken = publication.submit { [self] partitions in
+                // Even a switch that fails ends every wait at the partition.
+                guard move.scope.isOpen else { return finish(.cancelled) }
                 // This stands if the log is being truncated, or was replaced or retired meanwhile.
                 var failure: Failure? = .truncated
                 partitions.replaceLog(of: move.partition) { current in
@@ -191,7 +201,7 @@ package final class ReplicaMoves: Sendable {
                 }
                 finish(failure)
             }
-            if !isTaken { throw Self.laneIsFull }
+            if !isTaken { throw .laneIsFull }
         } catch {
             finish(error)
         }

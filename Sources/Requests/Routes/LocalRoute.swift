@@ -28,6 +28,7 @@ package struct LocalRoute: Sendable {
 
     /// Responses of up to so many bytes are decoded on the loop.
     private static let shortResponse = 4096
+    private static let retryMilliseconds: Int64 = 10
 
     /// - Parameters:
     ///   - loop: the one that `router` belongs to.
@@ -68,7 +69,7 @@ package struct LocalRoute: Sendable {
         }
         let connection = LocalConnection(
             id: world.random.next(), on: loop, from: address, listener: listener
-        ) { [background = world.background, lane] payloads in
+        ) { [self] payloads in
             let decode: @Sendable () -> Void = {
                 var reader = ByteReader(Self.content(payloads) ?? .empty)
                 let header = try? ResponseHeader(
@@ -77,12 +78,21 @@ package struct LocalRoute: Sendable {
                     header == nil
                         ? nil : try? Request.Response(from: &reader, version: head.version))
             }
-            if Self.isShort(payloads) { return decode() }
-            if !background.submit(to: lane, decode) { answer(nil) }
+            if Self.isShort(payloads) { decode() } else { submit(decode) }
         }
         return LocalCall(
             start: { loop.execute { router.serve(frame, on: connection, as: head.principal) } },
             cancel: { connection.close("the request was given up") })
+    }
+
+    /// Waits while the lane is full. Each caller has one request at a time, which bounds what waits.
+    private func submit(_ job: @escaping @Sendable () -> Void) {
+        if world.background.submit(to: lane, job) { return }
+        loop.execute {
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.retryMilliseconds)) {
+                submit(job)
+            }
+        }
     }
 
     private static func isShort(_ payloads: [Payload]) -> Bool {

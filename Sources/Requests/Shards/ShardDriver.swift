@@ -121,6 +121,8 @@ extension ShardDriver where Shard: ~Copyable {
     var overview: Shard.Overview? { shard?.overview }
 
     func start() {
+        // The broker's stop may have overtaken this.
+        guard case .loading = absence else { return }
         scope.schedule(after: patienceMilliseconds) { [self] in submitEarlyRequests() }
         load()
     }

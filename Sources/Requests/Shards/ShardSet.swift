@@ -22,6 +22,8 @@ package final class ShardSet<Shard: CoordinatorShard & ~Copyable>: Sendable {
         var partitionCount = 0
         /// The metadata that the drivers have.
         var image: MetadataImage?
+        /// Metadata is still published for a moment after `stop`.
+        var isStopped = false
 
         /// In the order of their partitions, so that a run can be repeated.
         var inOrder: [Driver] { drivers.keys.sorted().compactMap { drivers[$0] } }
@@ -71,7 +73,7 @@ extension ShardSet where Shard: ~Copyable {
     func apply() {
         let now = view.now
         let (resigning, starting) = state.withLock { state in
-            let led = now.ledPartitions(of: topic.name)
+            let led = state.isStopped ? [] : now.ledPartitions(of: topic.name)
             let leaving = state.drivers.keys.sorted().filter { index in
                 // Another leader may have written before a later epoch.
                 !led.indices.contains(Int(index))
@@ -106,7 +108,7 @@ extension ShardSet where Shard: ~Copyable {
     /// Refuses everyone who waits: the broker stops.
     func stop() {
         let drivers = state.withLock { state in
-            defer { state.drivers = [:] }
+            defer { (state.drivers, state.isStopped) = ([:], true) }
             return state.inOrder
         }
         for driver in drivers { driver.resign() }

@@ -206,7 +206,7 @@ package final class Broker: Sendable {
         compaction.stop()
         damage.stop()
         lagCheck?.stop()
-        partitions.stop()
+        _ = network.wait { partitions.stop($0) }
         // Members that wait for a rebalance would hold up their connections.
         coordinators.stop()
         longPolls.end()
@@ -253,7 +253,7 @@ extension Broker {
         do throws(StartError) {
             try interruption.wait(on: network) { feed.publish(publish, then: $0) }
         } catch {
-            partitions.stop()
+            _ = network.wait { partitions.stop($0) }
             coordinators.stop()
             throw error
         }
