@@ -92,8 +92,8 @@ struct TidyTests {
         "a node's state is owned through LoopBound or Guarded, and never merely claimed to be safe")
     func ownership() {
         let modules: Set = [
-            "Console", "Coordination", "CoordinatorShards", "Metadata", "Peers", "Requests",
-            "Server", "Settings",
+            "Console", "Coordination", "CoordinatorShards", "Metadata", "Peers", "Replication",
+            "Requests", "Server", "Settings",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))
         expectNone(
