@@ -81,7 +81,8 @@ let package = Package(
         module("Coordination", ["ApusMetadata", "ApusPeers", "LogCore"]),
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "LogCore"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
-        module("Server", ["ApusRequests", "ApusConsole"]),
+        module("Metrics", ["ApusRequests"]),
+        module("Server", ["ApusMetrics", "ApusConsole"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(

@@ -18,7 +18,8 @@ struct ImportTests {
         "Coordination": ["Metadata", "Peers", "LogCore"],
         "Replication": ["Metadata", "Peers", "Settings", "LogCore"],
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
-        "Server": ["Requests", "Console"],
+        "Metrics": ["Requests"],
+        "Server": ["Metrics", "Console"],
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Primitives"],
         "ClientJSON": ["Client", "Foundation"],
         "Simulation": [

@@ -92,7 +92,8 @@ struct TidyTests {
         "a node's state is owned through LoopBound or Guarded, and never merely claimed to be safe")
     func ownership() {
         let modules: Set = [
-            "Console", "Coordination", "CoordinatorShards", "Metadata", "Peers", "Replication",
+            "Console", "Coordination", "CoordinatorShards", "Metadata", "Metrics", "Peers",
+            "Replication",
             "Requests", "Server", "Settings",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))

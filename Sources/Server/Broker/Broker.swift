@@ -1,5 +1,6 @@
 internal import ApusCoordination
 package import ApusMetadata
+internal import ApusMetrics
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusReplication
@@ -150,7 +151,8 @@ package final class Broker: Sendable {
                 abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
                 peerLog: RateLimitedLog(world.log)))
         metrics?.serve(
-            node: configuration.nodeID, view: partitions.view, storage: storage, member: member,
+            node: configuration.nodeID, view: partitions.view, storage: storage,
+            quorum: member.quorum, controller: member.controller,
             coordinators: coordinators)
         let makeHandler = Self.handlers(
             routers, configuration, member.security, partitions.view,

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusMetrics
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRequests
@@ -35,6 +36,20 @@ extension NodeSecurity {
     ) throws(StartError) -> NodeSecurity {
         do { return try NodeSecurity(configuration, world, network, memory: memory) } catch {
             throw .network(error.description)
+        }
+    }
+}
+
+extension MetricsService {
+    /// Opens the metrics listener of a node that is starting, if it has one.
+    static func open(
+        _ configuration: BrokerConfiguration, world: World, network: any Network,
+        security: NodeSecurity
+    ) throws(StartError) -> MetricsService? {
+        do {
+            return try Self(configuration, world: world, network: network, security: security)
+        } catch {
+            throw StartError(error)
         }
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusMetrics
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusReplication
@@ -54,7 +55,9 @@ package final class ControllerNode: RunningNode {
         }
         listeners = member.listeners
         member.start()
-        metrics?.serve(member, storage)
+        metrics?.serve(
+            storage: storage, quorum: member.quorum, controller: member.controller,
+            feed: member.feed)
     }
 
     package func stop() -> Bool {

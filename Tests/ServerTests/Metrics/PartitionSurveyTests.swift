@@ -2,6 +2,7 @@ import ApusPrimitives
 import LogCore
 import Testing
 
+@testable import ApusMetrics
 @testable import ApusReplication
 @testable import ApusServer
 

@@ -17,24 +17,20 @@ protocol MetricsSource: Sendable {
 
 /// What there is to see of a controller without a broker: its part in the quorum, and the cluster as it
 /// knows it.
-final class ControllerScrape: MetricsSource {
+struct ControllerScrape: MetricsSource {
+    let storage: Storage
+    let quorum: QuorumDriver
+    let controller: ControllerDriver
+    let feed: MetadataFeed
     let processStart: Int64?
-    private let storage: Storage
-    private let member: MetadataMember
-
-    init(_ member: MetadataMember, _ storage: Storage) {
-        self.member = member
-        self.storage = storage
-        processStart = ProcessUsage.start(storage.world)
-    }
 
     var isHealthy: Bool { !storage.directories.allSatisfy(\.isOffline) }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
         let world = storage.world
-        member.quorum.survey { [self] quorum in
-            let accepted = world.background.submit(to: .maintenance) { [self] in
-                let image = member.feed.image
+        quorum.survey { quorum in
+            let accepted = world.background.submit(to: .maintenance) {
+                let image = feed.image
                 body(
                     Exposition(
                         clusterFamilies(image) + brokerFamilies(image) + quorumFamilies(quorum)
@@ -56,11 +52,11 @@ final class ControllerScrape: MetricsSource {
         return [
             family(
                 "activecontrollercount", "1 if this node is the active controller.",
-                member.controller.isActive ? 1 : 0),
+                controller.isActive ? 1 : 0),
             family("globaltopiccount", "Topics of the cluster.", image.topics.count),
             family("globalpartitioncount", "Partitions of the cluster.", count),
             family("offlinepartitionscount", "Partitions without a leader.", leaderless),
-            member.controller.uncleanElectionFamily,
+            controller.uncleanElectionFamily,
         ]
     }
 }

@@ -11,38 +11,24 @@ internal import LogCore
 ///
 /// No loop does more for it than list its groups, and the quorum's than copy a few numbers: partitions
 /// are looked at, and all of it sorted and put in order, on a background thread.
-final class ScrapeSource: MetricsSource {
+struct ScrapeSource: MetricsSource {
     let node: BrokerID
     let meters: BrokerMeters
     let storage: Storage
     let controller: ControllerDriver
-    private let quorum: QuorumDriver
-    private let view: CurrentView
+    let quorum: QuorumDriver
+    let view: CurrentView
     let coordinators: Coordinators
-    private var world: World { storage.world }
     let processStart: Int64?
 
-    init(
-        node: BrokerID, meters: BrokerMeters, view: CurrentView, storage: Storage,
-        member: MetadataMember, coordinators: Coordinators
-    ) {
-        self.node = node
-        self.meters = meters
-        self.view = view
-        self.storage = storage
-        controller = member.controller
-        quorum = member.quorum
-        self.coordinators = coordinators
-        processStart = ProcessUsage.start(storage.world)
-    }
-
+    private var world: World { storage.world }
     var isHealthy: Bool { !storage.isAllOffline(view.now.settings) }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
-        coordinators.groups.overviews { [self] groups in
-            coordinators.transactions.overviews { [self] transactions in
-                quorum.survey { [self] quorum in
-                    let accepted = world.background.submit(to: .maintenance) { [self] in
+        coordinators.groups.overviews { groups in
+            coordinators.transactions.overviews { transactions in
+                quorum.survey { quorum in
+                    let accepted = world.background.submit(to: .maintenance) {
                         body(Exposition(families(groups, transactions, quorum)))
                     }
                     if !accepted { body(nil) }
