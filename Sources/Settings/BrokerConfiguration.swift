@@ -27,8 +27,6 @@ package struct BrokerConfiguration: Sendable {
     package let cordonedDirectories: [String]
     /// Where `__cluster_metadata-0` lies; one of `logDirectories`.
     package let metadataLogDirectory: String
-    package let recoveryThreads: Int
-    package let backgroundThreads: Int
 
     // Connections.
     /// nil: one for each processor.
@@ -58,7 +56,6 @@ package struct BrokerConfiguration: Sendable {
     package let fetchSessionSlots: Int
     package let replicaLagMilliseconds: Int64
     package let producerIDExpirationMilliseconds: Int64
-    package let producerIDExpirationCheckMilliseconds: Int64
 
     // Groups and their offsets, and transactions.
     package private(set) var groups: GroupSettings
@@ -68,7 +65,6 @@ package struct BrokerConfiguration: Sendable {
     package let verifiesTransactions: Bool
 
     // Rounds of background work.
-    package let initialTaskDelayMilliseconds: Int64
     package let retentionCheckMilliseconds: Int64
     package let flushCheckMilliseconds: Int64
     package let recoveryPointCheckpointMilliseconds: Int64
@@ -94,8 +90,6 @@ package struct BrokerConfiguration: Sendable {
         logDirectories = values.logDirectories
         cordonedDirectories = values.list("cordoned.log.dirs")
         metadataLogDirectory = values.metadataLogDirectory ?? logDirectories[0]
-        recoveryThreads = values.int("num.recovery.threads.per.data.dir")
-        backgroundThreads = values.int("background.threads")
 
         networkThreads = values.optionalInt64("num.network.threads").map { Int($0) }
         socketSendBufferBytes = values.int("socket.send.buffer.bytes")
@@ -118,8 +112,6 @@ package struct BrokerConfiguration: Sendable {
         fetchMaxBytes = values.int("fetch.max.bytes")
         fetchSessionSlots = values.int("max.incremental.fetch.session.cache.slots")
         producerIDExpirationMilliseconds = values.int64("producer.id.expiration.ms")
-        producerIDExpirationCheckMilliseconds = values.int64(
-            "producer.id.expiration.check.interval.ms")
 
         replicaLagMilliseconds = values.int64("replica.lag.time.max.ms")
         groups = GroupSettings(values)
@@ -128,7 +120,6 @@ package struct BrokerConfiguration: Sendable {
         transactionsTopic = .ofTransactions(values)
         verifiesTransactions = values.bool("transaction.partition.verification.enable")
 
-        initialTaskDelayMilliseconds = values.int64("log.initial.task.delay.ms")
         retentionCheckMilliseconds = values.int64("log.retention.check.interval.ms")
         flushCheckMilliseconds = values.int64("log.flush.scheduler.interval.ms")
         recoveryPointCheckpointMilliseconds = values.int64(

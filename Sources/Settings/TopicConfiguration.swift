@@ -47,8 +47,6 @@ package struct TopicConfiguration: Sendable, Equatable {
     package let throttledLeaders: ThrottledReplicas
     package let throttledFollowers: ThrottledReplicas
 
-    package let uncleanLeaderElection: Bool
-    package let preallocate: Bool
     package let deleteRetentionMilliseconds: Int64
     package let minCompactionLagMilliseconds: Int64
     package let maxCompactionLagMilliseconds: Int64
@@ -105,8 +103,6 @@ package struct TopicConfiguration: Sendable, Equatable {
             ThrottledReplicas(values.string("leader.replication.throttled.replicas")) ?? .some([])
         throttledFollowers =
             ThrottledReplicas(values.string("follower.replication.throttled.replicas")) ?? .some([])
-        uncleanLeaderElection = values.bool("unclean.leader.election.enable")
-        preallocate = values.bool("preallocate")
         deleteRetentionMilliseconds = values.int64("delete.retention.ms")
         minCompactionLagMilliseconds = values.int64("min.compaction.lag.ms")
         maxCompactionLagMilliseconds = values.int64("max.compaction.lag.ms")

@@ -27,20 +27,12 @@ package final class ControllerPresence: Sendable {
         var request = ControllerRegistrationRequest()
         request.controllerId = node.rawValue
         request.incarnationId = .random(random)
-        request.listeners = endpoints.map { endpoint in
-            var listener = ControllerRegistrationRequest.Listener()
+        request.listeners = endpoints.messages { listener, endpoint in
             (listener.name, listener.host) = (endpoint.name, endpoint.host)
             listener.port = endpoint.port
             listener.securityProtocol = securityProtocol(endpoint.name).rawValue
-            return listener
         }
-        request.features = SupportedFeatures.all.map { range in
-            var feature = ControllerRegistrationRequest.Feature()
-            feature.name = range.name
-            feature.minSupportedVersion = range.minimum
-            feature.maxSupportedVersion = range.maximum
-            return feature
-        }
+        request.features = SupportedFeatures.all.map { .init($0) }
         self.request = request
         self.feed = feed
         self.channel = channel

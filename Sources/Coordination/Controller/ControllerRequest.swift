@@ -92,8 +92,7 @@ extension ControllerAccess {
 }
 
 /// What became of one thing that was asked.
-package protocol CodedResult {
-    init()
+package protocol CodedResult: WireMessage {
     var errorCode: Int16 { get set }
     var errorMessage: String? { get set }
 }
@@ -101,19 +100,43 @@ package protocol CodedResult {
 extension CreateTopicsResponse.CreatableTopicResult: CodedResult {}
 extension DeleteTopicsResponse.DeletableTopicResult: CodedResult {}
 extension CreatePartitionsResponse.CreatePartitionsTopicResult: CodedResult {}
-extension AlterConfigsResponse.AlterConfigsResourceResponse: CodedResult {}
-extension IncrementalAlterConfigsResponse.AlterConfigsResourceResponse: CodedResult {}
+
+/// What became of a request for the settings of one resource.
+package protocol ResourceResult: CodedResult {
+    var resourceType: Int8 { get set }
+    var resourceName: String { get set }
+}
+
+extension AlterConfigsResponse.AlterConfigsResourceResponse: ResourceResult {}
+extension IncrementalAlterConfigsResponse.AlterConfigsResourceResponse: ResourceResult {}
+extension DescribeConfigsResponse.DescribeConfigsResult: ResourceResult {}
+
+extension ResourceResult {
+    package init(_ type: Int8, _ name: String, _ refusal: Refusal?) {
+        self.init()
+        (resourceType, resourceName) = (type, name)
+        (errorCode, errorMessage) = (refusal?.code.rawValue ?? 0, refusal?.message)
+    }
+}
+
+extension CodedResult {
+    package mutating func fail(_ refusal: Refusal) {
+        (errorCode, errorMessage) = (refusal.code.rawValue, refusal.message)
+    }
+}
+
+extension ControllerRequest where Response: CodedResult {
+    package func refused(_ refusal: Refusal) -> Response { .with { $0.fail(refusal) } }
+}
 
 extension Refusal {
     /// This refusal for each thing asked, which `name` names in it.
     package func each<Asked, Told: CodedResult>(
         of asked: [Asked], _ name: (inout Told, Asked) -> Void
     ) -> [Told] {
-        asked.map { thing in
-            var told = Told()
+        asked.messages { told, thing in
             name(&told, thing)
-            (told.errorCode, told.errorMessage) = (code.rawValue, message)
-            return told
+            told.fail(self)
         }
     }
 }

@@ -76,9 +76,5 @@ extension AlterPartitionResponse: CodedResponse {}
 extension ControllerRegistrationResponse: CodedResponse {}
 
 extension ControllerRequest where Response: CodedResponse {
-    package func refused(_ refusal: Refusal) -> Response {
-        var response = Response()
-        response.errorCode = refusal.code.rawValue
-        return response
-    }
+    package func refused(_ refusal: Refusal) -> Response { .error(refusal.code) }
 }

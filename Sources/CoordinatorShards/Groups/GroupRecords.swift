@@ -1,3 +1,4 @@
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
@@ -71,9 +72,7 @@ struct UpkeepRecords {
 
 extension GroupRecord {
     package static func metadata(of group: String, _ value: GroupMetadataValue?) -> GroupRecord {
-        var key = GroupMetadataKey()
-        key.group = group
-        return .groupMetadata(key, value)
+        .groupMetadata(.with { $0.group = group }, value)
     }
 
     package static func offset(

@@ -82,9 +82,7 @@ extension GroupShard {
         var step = begin(at: call.now)
         var leaving = request.members
         if call.version < 3 {
-            var member = LeaveGroupRequest.MemberIdentity()
-            member.memberId = request.memberId
-            leaving = [member]
+            leaving = [.with { $0.memberId = request.memberId }]
         }
         if leaveConsumerGroup(request, leaving, call, &step) { return step.effects }
         var response = LeaveGroupResponse()

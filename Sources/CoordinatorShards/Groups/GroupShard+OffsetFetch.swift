@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
 
@@ -26,8 +27,7 @@ extension GroupShard {
         var response = FetchedGroup()
         response.groupId = request.groupId
         if let topics = request.topics {
-            response.topics = topics.map { topic in
-                var result = FetchedTopic()
+            response.topics = topics.messages { result, topic in
                 result.name = topic.name
                 result.topicId = topic.topicId
                 result.partitions = topic.partitionIndexes.map { index in
@@ -35,7 +35,6 @@ extension GroupShard {
                         topic: topic.name, partition: PartitionIndex(index))
                     return answer(of: partition, in: own, requireStable: requireStable)
                 }
-                return result
             }
         } else {
             response.topics = allOffsets(in: own, requireStable: requireStable)
@@ -70,9 +69,7 @@ extension GroupShard {
             let part = answer(of: partition, in: own, requireStable: requireStable)
             if part.committedOffset < 0 && part.errorCode == 0 { continue }
             if all.last?.name.exact != partition.topic.exact {
-                var topic = FetchedTopic()
-                topic.name = partition.topic
-                all.append(topic)
+                all.append(.with { $0.name = partition.topic })
             }
             all[all.count - 1].partitions.append(part)
         }

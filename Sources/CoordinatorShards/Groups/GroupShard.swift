@@ -170,22 +170,6 @@ extension GroupShard {
     }
 }
 
-extension GroupShard {
-    /// The records that make up the durable state, each key once and in order: what compaction
-    /// leaves of the log. Offsets of open transactions are not among them.
-    package var durableRecords: [GroupRecord] {
-        var records: [GroupRecord] = []
-        for id in groups.names {
-            records += groups[id]?.records ?? []
-            guard let own = offsets[id] else { continue }
-            records += own.partitions.compactMap { partition in
-                own[partition].map { .offset(of: id, partition, $0.value) }
-            }
-        }
-        return records
-    }
-}
-
 // MARK: Its life
 
 extension GroupShard {

@@ -88,11 +88,6 @@ package struct EncodedRecord: Sendable {
     package let key: Bytes
     /// nil for a tombstone.
     package let value: Bytes?
-
-    package init(key: Bytes, value: Bytes?) {
-        self.key = key
-        self.value = value
-    }
 }
 
 package protocol ShardAnswer: Sendable {

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
@@ -15,10 +16,8 @@ extension TransactionShard {
         state.transactionStartTimeMs = producer.start.rawValue
         state.producerId = producer.id.rawValue
         state.producerEpoch = producer.epoch.rawValue
-        state.topics = producer.partitions.byTopic.map { run in
-            var topic = DescribeTransactionsResponse.TopicData()
+        state.topics = producer.partitions.byTopic.messages { topic, run in
             (topic.topic, topic.partitions) = run
-            return topic
         }
         return [.answer(call.ticket, .described(state))]
     }

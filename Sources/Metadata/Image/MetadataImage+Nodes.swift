@@ -7,15 +7,7 @@ extension MetadataImage {
         let id = BrokerID(record.brokerId)
         brokers[id] = BrokerImage(
             id: id, epoch: BrokerEpoch(record.brokerEpoch), incarnationID: record.incarnationId,
-            endpoints: record.endPoints.map {
-                NodeEndpoint(
-                    name: $0.name, host: $0.host, port: $0.port,
-                    securityProtocol: $0.securityProtocol)
-            },
-            features: record.features.map {
-                FeatureRange(
-                    name: $0.name, minimum: $0.minSupportedVersion, maximum: $0.maxSupportedVersion)
-            },
+            endpoints: record.endPoints.map(\.endpoint), features: record.features.map(\.range),
             rack: record.rack, isFenced: record.fenced,
             isInControlledShutdown: record.inControlledShutdown, directories: record.logDirs,
             cordonedDirectories: record.cordonedLogDirs)
@@ -52,15 +44,7 @@ extension MetadataImage {
         let id = BrokerID(record.controllerId)
         controllers[id] = ControllerImage(
             id: id, incarnationID: record.incarnationId,
-            endpoints: record.endPoints.map {
-                NodeEndpoint(
-                    name: $0.name, host: $0.host, port: $0.port,
-                    securityProtocol: $0.securityProtocol)
-            },
-            features: record.features.map {
-                FeatureRange(
-                    name: $0.name, minimum: $0.minSupportedVersion, maximum: $0.maxSupportedVersion)
-            })
+            endpoints: record.endPoints.map(\.endpoint), features: record.features.map(\.range))
     }
 
     package mutating func apply(_ record: ProducerIdsRecord) throws(InvalidRecord) {

@@ -21,9 +21,7 @@ extension MetadataImage {
         }
         for controller in controllers.values { try body(.registerController(controller.record)) }
         for topic in topicsByName {
-            var record = TopicRecord()
-            (record.name, record.topicId) = (topic.name, topic.id)
-            try body(.topic(record))
+            try body(.topic(.with { ($0.name, $0.topicId) = (topic.name, topic.id) }))
             for partition in topic.partitions {
                 try body(
                     .partition(partition.record(of: topic.id, withDirectories: hasDirectories)))
@@ -73,20 +71,8 @@ extension BrokerImage {
         record.rack = rack
         record.fenced = isFenced
         record.inControlledShutdown = isInControlledShutdown
-        record.endPoints = endpoints.map { endpoint in
-            var listener = RegisterBrokerRecord.BrokerEndpoint()
-            (listener.name, listener.host) = (endpoint.name, endpoint.host)
-            (listener.port, listener.securityProtocol) = (endpoint.port, endpoint.securityProtocol)
-            return listener
-        }
-        record.features = features.map { range in
-            var feature = RegisterBrokerRecord.BrokerFeature()
-            feature.name = range.name
-            (feature.minSupportedVersion, feature.maxSupportedVersion) = (
-                range.minimum, range.maximum
-            )
-            return feature
-        }
+        record.endPoints = endpoints.map { .init($0) }
+        record.features = features.map { .init($0) }
         if withDirectories { record.logDirs = directories }
         record.cordonedLogDirs = cordonedDirectories
         return record
@@ -98,20 +84,8 @@ extension ControllerImage {
         var record = RegisterControllerRecord()
         record.controllerId = id.rawValue
         record.incarnationId = incarnationID
-        record.endPoints = endpoints.map { endpoint in
-            var listener = RegisterControllerRecord.ControllerEndpoint()
-            (listener.name, listener.host) = (endpoint.name, endpoint.host)
-            (listener.port, listener.securityProtocol) = (endpoint.port, endpoint.securityProtocol)
-            return listener
-        }
-        record.features = features.map { range in
-            var feature = RegisterControllerRecord.ControllerFeature()
-            feature.name = range.name
-            (feature.minSupportedVersion, feature.maxSupportedVersion) = (
-                range.minimum, range.maximum
-            )
-            return feature
-        }
+        record.endPoints = endpoints.map { .init($0) }
+        record.features = features.map { .init($0) }
         return record
     }
 }

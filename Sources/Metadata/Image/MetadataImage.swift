@@ -15,11 +15,6 @@ package struct MetadataImage: Equatable, Sendable {
         /// The epoch of the controller that wrote the record.
         package let epoch: LeaderEpoch
 
-        package init(offset: Offset, epoch: LeaderEpoch) {
-            self.offset = offset
-            self.epoch = epoch
-        }
-
         /// Before any record.
         package static let none = Provenance(offset: .none, epoch: .none)
     }

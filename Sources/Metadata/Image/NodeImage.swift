@@ -8,13 +8,6 @@ package struct NodeEndpoint: Equatable, Sendable {
     package let port: UInt16
     /// 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
     package let securityProtocol: Int16
-
-    package init(name: String, host: String, port: UInt16, securityProtocol: Int16) {
-        self.name = name
-        self.host = host
-        self.port = port
-        self.securityProtocol = securityProtocol
-    }
 }
 
 /// The levels of a feature that a node can work with (KIP-584).
@@ -22,12 +15,6 @@ package struct FeatureRange: Equatable, Sendable {
     package let name: String
     package let minimum: Int16
     package let maximum: Int16
-
-    package init(name: String, minimum: Int16, maximum: Int16) {
-        self.name = name
-        self.minimum = minimum
-        self.maximum = maximum
-    }
 }
 
 /// A registered broker, as of one image.

@@ -6,13 +6,7 @@ package struct TopicImage: Equatable, Sendable {
     package let name: String
     /// Ascending by index. Without gaps in any log a controller writes, but while a log is being
     /// read the records of a topic may come in any order.
-    package private(set) var partitions: [PartitionImage]
-
-    package init(id: TopicID, name: String, partitions: [PartitionImage] = []) {
-        self.id = id
-        self.name = name
-        self.partitions = partitions
-    }
+    package private(set) var partitions: [PartitionImage] = []
 
     package func has(_ index: PartitionIndex) -> Bool { position(of: index) != nil }
 

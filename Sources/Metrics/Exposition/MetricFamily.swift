@@ -46,6 +46,14 @@ struct MetricFamily: Sendable {
         }
     }
 
+    /// Samples that differ in one label.
+    init(
+        _ name: String, _ kind: Kind, _ help: String, by label: String,
+        _ samples: [(String, MetricValue?)]
+    ) {
+        self.init(name, kind, help, samples, labels: { $1.label(label, $0.0) }, value: { $0.1 })
+    }
+
     fileprivate func write(row: Int, into writer: inout ExpositionWriter) {
         if row == 0 { writer.head(of: name, help: help, type: kind.rawValue) }
         write(row, &writer)

@@ -23,12 +23,10 @@ extension MetricsSource {
             },
             MetricFamily(
                 prefix + "brokerregistrationstate", .gauge,
-                "10: fenced; 20: in controlled shutdown; 30: active.", brokers
-            ) { broker, writer in
-                writer.label("broker", "\(broker.id)")
-            } value: { broker in
-                .count(broker.isFenced ? 10 : broker.isInControlledShutdown ? 20 : 30)
-            },
+                "10: fenced; 20: in controlled shutdown; 30: active.", by: "broker",
+                brokers.map {
+                    ("\($0.id)", .count($0.isFenced ? 10 : $0.isInControlledShutdown ? 20 : 30))
+                }),
         ]
     }
 }

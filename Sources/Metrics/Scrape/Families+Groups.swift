@@ -6,12 +6,8 @@ extension ScrapeSource {
     func groupFamilies(_ survey: GroupSurvey) -> [MetricFamily] {
         countFamilies(survey) + [
             MetricFamily(
-                "kafka_consumergroup_members", .gauge, "Members of the group.", survey.groups
-            ) { group, writer in
-                writer.label("consumergroup", group.id)
-            } value: { group in
-                .count(group.memberCount)
-            },
+                "kafka_consumergroup_members", .gauge, "Members of the group.",
+                by: "consumergroup", survey.groups.map { ($0.id, .count($0.memberCount)) }),
             positions(
                 "current_offset", "The offset that the group has committed: the next it will read.",
                 survey.rows
@@ -78,20 +74,12 @@ extension ScrapeSource {
         return [
             MetricFamily(
                 "kafka_server_group_coordinator_metrics_group_count", .gauge,
-                "Groups, by the protocol of their members.", types
-            ) { entry, writer in
-                writer.label("protocol", entry.0)
-            } value: { entry in
-                .count(entry.1)
-            },
+                "Groups, by the protocol of their members.", by: "protocol",
+                types.map { ($0, .count($1)) }),
             MetricFamily(
                 "kafka_server_group_coordinator_metrics_consumer_group_count", .gauge,
-                "Groups of the new protocol, by state.", states
-            ) { entry, writer in
-                writer.label("state", entry.0)
-            } value: { entry in
-                .count(entry.1)
-            },
+                "Groups of the new protocol, by state.", by: "state",
+                states.map { ($0, .count($1)) }),
             classic("numgroups", "Groups of the classic protocol.", types[0].1),
             classic("numoffsets", "Offsets committed, of all groups.", survey.rows.count),
         ]

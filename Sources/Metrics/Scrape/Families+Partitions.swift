@@ -14,7 +14,7 @@ extension ScrapeSource {
             MetricFamily("kafka_controller_kafkacontroller_\(name)", .gauge, help, .count(count))
         }
         let free = storage.directories.map {
-            (path: $0.path, bytes: try? storage.world.files.capacity($0.path).free)
+            ($0.path, try? storage.world.files.capacity($0.path).free)
         }
         return [
             controller(
@@ -57,12 +57,8 @@ extension ScrapeSource {
                 .integer(meters.damage.repairedCount)),
             MetricFamily(
                 "apus_log_directory_free_bytes", .gauge,
-                "Free bytes on the disk of a log directory.", free
-            ) { directory, writer in
-                writer.label("directory", directory.path)
-            } value: { directory in
-                directory.bytes.map { .count($0) }
-            },
+                "Free bytes on the disk of a log directory.", by: "directory",
+                free.map { path, bytes in (path, bytes.map { .count($0) }) }),
             self.controller.uncleanElectionFamily,
         ]
     }

@@ -31,13 +31,8 @@ extension MetricsSource {
                 "kafka_server_kafkaserver_linux_disk_write_bytes", .gauge,
                 "Bytes written to disks so far.", .integer(usage.writtenBytes)),
             MetricFamily(
-                "apus_build_info", .gauge, "Always 1; the label has the version.", [Release.version]
-            ) {
-                version, writer in
-                writer.label("version", version)
-            } value: { _ in
-                .count(1)
-            },
+                "apus_build_info", .gauge, "Always 1; the label has the version.", by: "version",
+                [(Release.version, .count(1))]),
         ] + (start.map { [$0] } ?? [])
     }
 }

@@ -24,12 +24,8 @@ extension MetricsSource {
         }
         let state = MetricFamily(
             "kafka_server_raftmetrics_current_state", .gauge,
-            "1 for this node's role in the metadata quorum.", [quorum.state]
-        ) { state, writer in
-            writer.label("current_state", state)
-        } value: { _ in
-            .count(1)
-        }
+            "1 for this node's role in the metadata quorum.", by: "current_state",
+            [(quorum.state, .count(1))])
         return [
             state,
             family(

@@ -39,12 +39,8 @@ extension ScrapeSource {
             },
             MetricFamily(
                 "kafka_network_requestmetrics_localtimems_total", .counter,
-                "Milliseconds in handlers, without waiting.", shown
-            ) { entry, writer in
-                writer.label("request", entry.api)
-            } value: { entry in
-                .decimal(entry.times.localNanoseconds, places: 6)
-            },
+                "Milliseconds in handlers, without waiting.", by: "request",
+                shown.map { ($0.api, .decimal($0.times.localNanoseconds, places: 6)) }),
             MetricFamily(
                 "kafka_network_socketserver_networkprocessoravgidle_percent", .gauge,
                 "The fraction of time that event loops are idle, 0 to 1.", idle),

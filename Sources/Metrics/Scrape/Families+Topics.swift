@@ -33,12 +33,8 @@ extension ScrapeSource {
                 .count(1)
             },
             MetricFamily(
-                "kafka_topic_partitions", .gauge, "Partitions of the topic.", survey.topics
-            ) { topic, writer in
-                writer.label("topic", topic.name)
-            } value: { topic in
-                .count(topic.partitionCount)
-            },
+                "kafka_topic_partitions", .gauge, "Partitions of the topic.", by: "topic",
+                survey.topics.map { ($0.name, .count($0.partitionCount)) }),
             number("current_offset", "The high watermark.") { Int($0.highWatermark.rawValue) },
             number("oldest_offset", "The log start offset.") {
                 Int($0.extent.startOffset.rawValue)

@@ -40,17 +40,13 @@ extension ScrapeSource {
     func transactionFamilies(_ overviews: [TransactionOverview]) -> [MetricFamily] {
         var counts: [ExactString: Int] = [:]
         for overview in overviews { counts.merge(overview.counts) { $0 + $1 } }
-        let states = TransactionalProducer.statusNames.map { ($0, counts[$0] ?? 0) }
+
         let manager = "kafka_coordinator_transaction_transactionmarkerchannelmanager"
         return [
             MetricFamily(
                 "kafka_coordinator_transaction_transactional_ids", .gauge,
-                "Transactional ids, by the state of their transaction.", states
-            ) { entry, writer in
-                writer.label("state", entry.0)
-            } value: { entry in
-                .count(entry.1)
-            },
+                "Transactional ids, by the state of their transaction.", by: "state",
+                TransactionalProducer.statusNames.map { ($0, .count(counts[$0] ?? 0)) }),
             MetricFamily(
                 "\(manager)_unknowndestinationqueuesize", .gauge,
                 "Transactions with markers that cannot currently be delivered.",

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
@@ -27,9 +28,7 @@ extension AssignReplicasToDirsRequest {
     ) {
         if partitions.isEmpty { return }
         if directories.last?.id != directoryID {
-            var directory = DirectoryData()
-            directory.id = directoryID
-            directories.append(directory)
+            directories.append(.with { $0.id = directoryID })
         }
         var topic = TopicData()
         (topic.topicId, topic.partitions) = (topicID, Array(partitions))
@@ -47,9 +46,7 @@ extension AssignReplicasToDirsRequest {
             directory.id = id
             for (topic, index) in replicas {
                 if directory.topics.last?.topicId != topic {
-                    var entry = TopicData()
-                    entry.topicId = topic
-                    directory.topics.append(entry)
+                    directory.topics.append(.with { $0.topicId = topic })
                 }
                 var partition = PartitionData()
                 partition.partitionIndex = index.rawValue

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -71,9 +72,7 @@ final class InSyncProposals {
                 return member
             }
             if request.topics.last?.topicId != entry.partition.topicID {
-                var topic = AlterPartitionRequest.TopicData()
-                topic.topicId = entry.partition.topicID
-                request.topics.append(topic)
+                request.topics.append(.with { $0.topicId = entry.partition.topicID })
             }
             request.topics[request.topics.count - 1].partitions.append(partition)
         }

@@ -112,9 +112,7 @@ package final class Withdrawals {
         (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
         for (topicID, partition) in leaving {
             if request.topics.last?.topicId != topicID {
-                var topic = AlterPartitionRequest.TopicData()
-                topic.topicId = topicID
-                request.topics.append(topic)
+                request.topics.append(.with { $0.topicId = topicID })
             }
             request.topics[request.topics.count - 1].partitions.append(
                 .init(withdrawingFrom: partition))

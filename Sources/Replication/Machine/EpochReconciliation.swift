@@ -5,11 +5,6 @@ package struct LeaderEpochEnd: Sendable, Equatable {
     package let epoch: LeaderEpoch
     /// The offset after the epoch's last record; `Offset.none` where it is not known.
     package let end: Offset
-
-    package init(epoch: LeaderEpoch, end: Offset) {
-        self.epoch = epoch
-        self.end = end
-    }
 }
 
 /// Finds where a follower's log and its leader's part (KIP-101, KIP-279).

@@ -19,12 +19,6 @@ package struct LeaderRole: Sendable {
         package var replicas: [BrokerID]
         package var inSync: [BrokerID]
         package var partitionEpoch: PartitionEpoch
-
-        package init(replicas: [BrokerID], inSync: [BrokerID], partitionEpoch: PartitionEpoch) {
-            self.replicas = replicas
-            self.inSync = inSync
-            self.partitionEpoch = partitionEpoch
-        }
     }
 
     /// What a follower says of itself with each fetch.
@@ -34,12 +28,6 @@ package struct LeaderRole: Sendable {
         package var logStart: Offset
         /// `BrokerEpoch.none` where it does not say.
         package var brokerEpoch: BrokerEpoch
-
-        package init(logEnd: Offset, logStart: Offset, brokerEpoch: BrokerEpoch) {
-            self.logEnd = logEnd
-            self.logStart = logStart
-            self.brokerEpoch = brokerEpoch
-        }
     }
 
     private struct Follower: Sendable {

@@ -6,8 +6,6 @@ enum AuthorizedOperations {
     static let topic: Int32 = bits([3, 4, 5, 6, 7, 8, 10, 11])
     /// read, delete, describe, describe configs, alter configs
     static let group: Int32 = bits([3, 6, 8, 10, 11])
-    /// What stands in the field when the client did not ask.
-    static let notAsked = Int32.min
 
     private static func bits(_ operations: [Int32]) -> Int32 {
         operations.reduce(0) { $0 | 1 << $1 }

@@ -16,13 +16,13 @@ extension ConsumerGroupHeartbeatResponse: RefusableResponse {}
 extension ConsumerGroupHeartbeatRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<ConsumerGroupHeartbeatResponse> {
         guard access.allows(.read, .group(groupId)) else {
-            return .refused(.notAllowed(.groupAuthorizationFailed))
+            return .refused(.error(.groupAuthorizationFailed))
         }
         // A pattern is never refused: the coordinator leaves out what the client may not describe.
         let mayHaveTopics = (subscribedTopicNames ?? []).allSatisfy {
             access.allows(.describe, .topic($0))
         }
-        return mayHaveTopics ? .allowed : .refused(.notAllowed(.topicAuthorizationFailed))
+        return mayHaveTopics ? .allowed : .refused(.error(.topicAuthorizationFailed))
     }
 }
 
@@ -37,15 +37,13 @@ extension OffsetCommitRequest: GuardedRequest {
         let answers = refused.map { topic in
             var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
-            answer.partitions = topic.partitions.results { part, asked in
+            answer.partitions = topic.partitions.messages { part, asked in
                 (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
             }
             return answer
         }
         if !mayHaveGroup {
-            var response = OffsetCommitResponse()
-            response.topics = answers
-            return .refused(response)
+            return .refused(.with { $0.topics = answers })
         }
         return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
     }
@@ -56,7 +54,7 @@ extension OffsetFetchRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<OffsetFetchResponse> {
         // Before version 8 there is one group, and no list.
         if groups.isEmpty, !access.allows(.describe, .group(groupId)) {
-            var response = OffsetFetchResponse.notAllowed(.groupAuthorizationFailed)
+            var response = OffsetFetchResponse.error(.groupAuthorizationFailed)
             // Before version 2 only partitions have a code.
             response.topics = Self.refusals(topics ?? [], .groupAuthorizationFailed)
             return .refused(response)
@@ -101,14 +99,12 @@ extension OffsetFetchRequest: GuardedRequest {
     private static func refusals(_ topics: [OffsetFetchRequestTopic], _ code: ErrorCode)
         -> [OffsetFetchResponse.OffsetFetchResponseTopic]
     {
-        topics.map { asked in
-            var answer = OffsetFetchResponse.OffsetFetchResponseTopic()
+        topics.messages { answer, asked in
             answer.name = asked.name
-            answer.partitions = asked.partitionIndexes.results { part, index in
+            answer.partitions = asked.partitionIndexes.messages { part, index in
                 (part.partitionIndex, part.committedOffset) = (index, -1)
                 part.errorCode = code.rawValue
             }
-            return answer
         }
     }
 
@@ -120,14 +116,12 @@ extension OffsetFetchRequest: GuardedRequest {
         let refused = access.takeRefused(from: &named, .describe) {
             access.topic($0.name, $0.topicId)
         }
-        return refused.map { asked in
-            var answer = OffsetFetchResponse.OffsetFetchResponseTopics()
+        return refused.messages { answer, asked in
             (answer.name, answer.topicId) = (asked.name, asked.topicId)
-            answer.partitions = asked.partitionIndexes.results { part, index in
+            answer.partitions = asked.partitionIndexes.messages { part, index in
                 (part.partitionIndex, part.committedOffset) = (index, -1)
                 part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
             }
-            return answer
         }
     }
 }
@@ -136,13 +130,13 @@ extension OffsetFetchResponse: RefusableResponse {}
 extension OffsetDeleteRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<OffsetDeleteResponse> {
         guard access.allows(.delete, .group(groupId)) else {
-            return .refused(.notAllowed(.groupAuthorizationFailed))
+            return .refused(.error(.groupAuthorizationFailed))
         }
         return access.restrict(
             &topics, to: .read, on: { .topic($0.name) }, results: \.topics,
             deny: { answer, topic in
                 answer.name = topic.name
-                answer.partitions = topic.partitions.results { part, asked in
+                answer.partitions = topic.partitions.messages { part, asked in
                     part.partitionIndex = asked.partitionIndex
                     part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
                 }
@@ -234,9 +228,7 @@ extension FindCoordinatorRequest: GuardedRequest {
         }
         // Before version 4 there is one key, and no list.
         if coordinatorKeys.isEmpty, !access.allows(.describe, resource(key)) {
-            var response = FindCoordinatorResponse()
-            (response.errorCode, response.nodeId, response.port) = (code.rawValue, -1, -1)
-            return .refused(response)
+            return .refused(.with { ($0.errorCode, $0.nodeId, $0.port) = (code.rawValue, -1, -1) })
         }
         let answers = access.takeRefused(from: &coordinatorKeys, .describe, resource).map { key in
             var answer = FindCoordinatorResponse.Coordinator()
@@ -247,9 +239,7 @@ extension FindCoordinatorRequest: GuardedRequest {
         if answers.isEmpty { return .allowed }
         // Asking makes the coordinators' topics.
         if coordinatorKeys.isEmpty {
-            var response = FindCoordinatorResponse()
-            response.coordinators = answers
-            return .refused(response)
+            return .refused(.with { $0.coordinators = answers })
         }
         return .partly { $0.coordinators += answers }
     }

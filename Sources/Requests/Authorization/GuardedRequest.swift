@@ -124,7 +124,7 @@ extension Access {
         results: any WritableKeyPath<Response, [Result]> & Sendable,
         deny: (inout Result, Item) -> Void
     ) -> Verdict<Response> {
-        let denied = takeRefused(from: &items, wish, resource).results(deny)
+        let denied = takeRefused(from: &items, wish, resource).messages(deny)
         return denied.isEmpty ? .allowed : .partly { $0[keyPath: results] += denied }
     }
 
@@ -132,17 +132,6 @@ extension Access {
     func topic(_ name: String?, _ id: UUID128) -> AccessResource? {
         if id != .zero { return image.topic(id).map { .topic($0.name) } }
         return name.flatMap { $0.isEmpty ? nil : .topic($0) }
-    }
-}
-
-extension Array {
-    /// A part of a response for each of these parts of a request.
-    func results<Result: WireMessage>(_ fill: (inout Result, Element) -> Void) -> [Result] {
-        map { item in
-            var result = Result()
-            fill(&result, item)
-            return result
-        }
     }
 }
 
@@ -160,7 +149,7 @@ extension ClusterRequest {
 extension Access {
     /// The verdict on a request that needs this with the cluster.
     func require<Response: RefusableResponse>(_ wish: AccessOperation) -> Verdict<Response> {
-        allows(wish, .cluster) ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+        allows(wish, .cluster) ? .allowed : .refused(.error(.clusterAuthorizationFailed))
     }
 }
 
@@ -176,15 +165,7 @@ protocol GroupMemberRequest: GuardedRequest where Response: RefusableResponse {
 extension GroupMemberRequest {
     func restrict(to access: Access) -> Verdict<Response> {
         access.allows(.read, .group(groupId))
-            ? .allowed : .refused(.notAllowed(.groupAuthorizationFailed))
-    }
-}
-
-extension RefusableResponse {
-    static func notAllowed(_ code: ErrorCode) -> Self {
-        var response = Self()
-        response.errorCode = code.rawValue
-        return response
+            ? .allowed : .refused(.error(.groupAuthorizationFailed))
     }
 }
 

@@ -31,11 +31,11 @@ extension WriteTxnMarkersRequest: GuardedRequest {
             return .allowed
         }
         var response = WriteTxnMarkersResponse()
-        response.markers = markers.results { result, marker in
+        response.markers = markers.messages { result, marker in
             result.producerId = marker.producerId
-            result.topics = marker.topics.results { part, topic in
+            result.topics = marker.topics.messages { part, topic in
                 part.name = topic.name
-                part.partitions = topic.partitionIndexes.results { partition, index in
+                part.partitions = topic.partitionIndexes.messages { partition, index in
                     partition.partitionIndex = index
                     partition.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
                 }
@@ -94,9 +94,9 @@ extension AlterReplicaLogDirsRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<AlterReplicaLogDirsResponse> {
         if access.allows(.alter, .cluster) { return .allowed }
         var response = AlterReplicaLogDirsResponse()
-        response.results = dirs.flatMap(\.topics).results { result, topic in
+        response.results = dirs.flatMap(\.topics).messages { result, topic in
             result.topicName = topic.name
-            result.partitions = topic.partitions.results { partition, index in
+            result.partitions = topic.partitions.messages { partition, index in
                 partition.partitionIndex = index
                 partition.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
             }

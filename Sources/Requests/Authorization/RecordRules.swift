@@ -5,40 +5,35 @@ package import ApusWireProtocol
 extension ProduceRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<ProduceResponse> {
         if let id = transactionalId, !access.allows(.write, .transactionalID(id)) {
-            let all = answers(to: topicData, .transactionalIdAuthorizationFailed)
-            return refusal("to write with the transactional id '\(id)'") { $0.responses = all }
+            if acks == 0 {
+                return .closed(
+                    "the client is not authorized to write with the transactional id '\(id)'")
+            }
+            let refusal = Refusal(.transactionalIdAuthorizationFailed, "Authorization failed.")
+            return .refused(.with { $0.responses = topicData.refused(refusal) })
         }
         let refused = access.takeRefused(from: &topicData, .write) {
             access.topic($0.name, $0.topicId)
         }
         if refused.isEmpty { return .allowed }
-        let answers = answers(to: refused, .topicAuthorizationFailed)
+        let answers = refused.refused(Refusal(.topicAuthorizationFailed, "Authorization failed."))
         if acks == 0 {
             return .closed("the client is not authorized to write to \(refused[0].name)")
         }
         return .partly { $0.responses += answers }
     }
 
-    private func refusal(
-        _ what: String, _ fill: (inout ProduceResponse) -> Void
-    ) -> Verdict<ProduceResponse> {
-        if acks == 0 { return .closed("the client is not authorized \(what)") }
-        var response = ProduceResponse()
-        fill(&response)
-        return .refused(response)
-    }
+}
 
-    private func answers(
-        to topics: [TopicProduceData], _ code: ErrorCode
-    ) -> [ProduceResponse.TopicProduceResponse] {
-        topics.map { topic in
-            var answer = ProduceResponse.TopicProduceResponse()
+extension [ProduceRequest.TopicProduceData] {
+    /// The same error for each partition.
+    func refused(_ refusal: Refusal) -> [ProduceResponse.TopicProduceResponse] {
+        messages { answer, topic in
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
-            answer.partitionResponses = topic.partitionData.results { part, data in
+            answer.partitionResponses = topic.partitionData.messages { part, data in
                 part.index = data.index
-                part.fill(Refusal(code, "Authorization failed."))
+                part.fill(refusal)
             }
-            return answer
         }
     }
 }
@@ -49,7 +44,7 @@ extension FetchRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<FetchResponse> {
         if replicaId >= 0 || replicaState.replicaId >= 0 {
             if access.allows(.clusterAction, .cluster) { return .allowed }
-            return .refused(.notAllowed(.clusterAuthorizationFailed))
+            return .refused(.error(.clusterAuthorizationFailed))
         }
         let refused = access.takeRefused(from: &topics, .read) {
             access.topic($0.topic, $0.topicId)
@@ -66,7 +61,7 @@ extension FetchRequest: GuardedRequest {
         if !answers.isEmpty {
             // A session would forget what was refused: who is in one makes it again, and until leave is given
             // there is none. Nobody waits for records to hear of a refusal.
-            if sessionId != 0 { return .refused(.notAllowed(.fetchSessionIdNotFound)) }
+            if sessionId != 0 { return .refused(.error(.fetchSessionIdNotFound)) }
             (sessionEpoch, maxWaitMs) = (-1, 0)
         }
         return .partly { response in
@@ -103,7 +98,7 @@ extension ListOffsetsRequest: GuardedRequest {
             &topics, to: .describe, on: { .topic($0.name) }, results: \.topics,
             deny: { answer, topic in
                 answer.name = topic.name
-                answer.partitions = topic.partitions.results { part, asked in
+                answer.partitions = topic.partitions.messages { part, asked in
                     part.partitionIndex = asked.partitionIndex
                     part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
                 }
@@ -118,7 +113,7 @@ extension OffsetForLeaderEpochRequest: GuardedRequest {
             &topics, to: .describe, on: { .topic($0.topic) }, results: \.topics,
             deny: { answer, topic in
                 answer.topic = topic.topic
-                answer.partitions = topic.partitions.results { part, asked in
+                answer.partitions = topic.partitions.messages { part, asked in
                     part.partition = asked.partition
                     part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
                 }
@@ -132,7 +127,7 @@ extension DeleteRecordsRequest: GuardedRequest {
             &topics, to: .delete, on: { .topic($0.name) }, results: \.topics,
             deny: { answer, topic in
                 answer.name = topic.name
-                answer.partitions = topic.partitions.results { part, asked in
+                answer.partitions = topic.partitions.messages { part, asked in
                     (part.partitionIndex, part.lowWatermark) = (asked.partitionIndex, -1)
                     part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
                 }
@@ -146,7 +141,7 @@ extension DescribeProducersRequest: GuardedRequest {
             &topics, to: .read, on: { .topic($0.name) }, results: \.topics,
             deny: { answer, topic in
                 answer.name = topic.name
-                answer.partitions = topic.partitionIndexes.results { part, index in
+                answer.partitions = topic.partitionIndexes.messages { part, index in
                     part.partitionIndex = index
                     part.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
                 }

@@ -11,11 +11,9 @@ extension MetadataRequest: GuardedRequest {
             access.topic($0.name, $0.topicId)
         }
         if topics != nil { topics = named }
-        let answers = refused.map { topic in
-            var answer = MetadataResponse.MetadataResponseTopic()
+        let answers: [MetadataResponse.MetadataResponseTopic] = refused.messages { answer, topic in
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
             answer.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-            return answer
         }
         let isNothingLeft = named.isEmpty && !answers.isEmpty
         let (ofTopics, ofCluster) = (
@@ -58,12 +56,8 @@ extension DescribeTopicPartitionsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DescribeTopicPartitionsResponse> {
         if topics.isEmpty {
             // Pages are made of what may be seen: what begins the next one is told, too.
-            topics = access.image.topicIDs.names.filter { access.allows(.describe, .topic($0)) }.map
-            { name in
-                var topic = TopicRequest()
-                topic.name = name
-                return topic
-            }
+            let names = access.image.topicIDs.names.filter { access.allows(.describe, .topic($0)) }
+            topics = names.messages { $0.name = $1 }
         }
         let refused = access.takeRefused(from: &topics, .describe) { .topic($0.name) }
         let answers = refused.map { topic in
@@ -74,9 +68,7 @@ extension DescribeTopicPartitionsRequest: GuardedRequest {
         }
         // Without names it would ask for all.
         if topics.isEmpty {
-            var response = DescribeTopicPartitionsResponse()
-            response.topics = answers
-            return .refused(response)
+            return .refused(.with { $0.topics = answers })
         }
         return .partly { response in
             for index in response.topics.indices {
@@ -181,26 +173,21 @@ private func resource(_ type: Int8, _ name: String) -> AccessResource {
     }
 }
 
-private func refusal(_ type: Int8) -> Refusal {
-    switch ConfigResourceType(rawValue: type) {
-    case .topic: .topicNotAllowed
-    case .group: Refusal(.groupAuthorizationFailed, "Group authorization failed.")
-    default: Refusal(.clusterAuthorizationFailed, "Cluster authorization failed.")
-    }
+private func denial<Result: ResourceResult>(_ type: Int8, _ name: String) -> Result {
+    let refusal: Refusal =
+        switch ConfigResourceType(rawValue: type) {
+        case .topic: .topicNotAllowed
+        case .group: Refusal(.groupAuthorizationFailed, "Group authorization failed.")
+        default: Refusal(.clusterAuthorizationFailed, "Cluster authorization failed.")
+        }
+    return Result(type, name, refusal)
 }
 
 extension DescribeConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<DescribeConfigsResponse> {
         access.restrict(
             &resources, to: .describeConfigs, on: { resource($0.resourceType, $0.resourceName) },
-            results: \.results,
-            deny: { result, asked in
-                (result.resourceType, result.resourceName) = (
-                    asked.resourceType, asked.resourceName
-                )
-                let refusal = refusal(asked.resourceType)
-                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
-            })
+            results: \.results, deny: { $0 = denial($1.resourceType, $1.resourceName) })
     }
 }
 
@@ -208,14 +195,7 @@ extension AlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<AlterConfigsResponse> {
         access.restrict(
             &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
-            results: \.responses,
-            deny: { result, asked in
-                (result.resourceType, result.resourceName) = (
-                    asked.resourceType, asked.resourceName
-                )
-                let refusal = refusal(asked.resourceType)
-                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
-            })
+            results: \.responses, deny: { $0 = denial($1.resourceType, $1.resourceName) })
     }
 }
 
@@ -223,13 +203,6 @@ extension IncrementalAlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<IncrementalAlterConfigsResponse> {
         access.restrict(
             &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
-            results: \.responses,
-            deny: { result, asked in
-                (result.resourceType, result.resourceName) = (
-                    asked.resourceType, asked.resourceName
-                )
-                let refusal = refusal(asked.resourceType)
-                (result.errorCode, result.errorMessage) = (refusal.code.rawValue, refusal.message)
-            })
+            results: \.responses, deny: { $0 = denial($1.resourceType, $1.resourceName) })
     }
 }

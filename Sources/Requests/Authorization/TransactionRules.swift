@@ -6,12 +6,12 @@ extension InitProducerIdRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<InitProducerIdResponse> {
         if let id = transactionalId {
             return access.allows(.write, .transactionalID(id))
-                ? .allowed : .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+                ? .allowed : .refused(.error(.transactionalIdAuthorizationFailed))
         }
         // Who may write anywhere may do so without duplicates (KIP-679).
         return access.allows(.idempotentWrite, .cluster)
             || access.allowsSomewhere(.write, with: .topic)
-            ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+            ? .allowed : .refused(.error(.clusterAuthorizationFailed))
     }
 }
 extension InitProducerIdResponse: RefusableResponse {}
@@ -19,10 +19,10 @@ extension InitProducerIdResponse: RefusableResponse {}
 extension AddOffsetsToTxnRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<AddOffsetsToTxnResponse> {
         if !access.allows(.write, .transactionalID(transactionalId)) {
-            return .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+            return .refused(.error(.transactionalIdAuthorizationFailed))
         }
         return access.allows(.read, .group(groupId))
-            ? .allowed : .refused(.notAllowed(.groupAuthorizationFailed))
+            ? .allowed : .refused(.error(.groupAuthorizationFailed))
     }
 }
 extension AddOffsetsToTxnResponse: RefusableResponse {}
@@ -30,7 +30,7 @@ extension AddOffsetsToTxnResponse: RefusableResponse {}
 extension EndTxnRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<EndTxnResponse> {
         access.allows(.write, .transactionalID(transactionalId))
-            ? .allowed : .refused(.notAllowed(.transactionalIdAuthorizationFailed))
+            ? .allowed : .refused(.error(.transactionalIdAuthorizationFailed))
     }
 }
 extension EndTxnResponse: RefusableResponse {}
@@ -41,7 +41,7 @@ extension AddPartitionsToTxnRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<AddPartitionsToTxnResponse> {
         if !transactions.isEmpty {
             return access.allows(.clusterAction, .cluster)
-                ? .allowed : .refused(.notAllowed(.clusterAuthorizationFailed))
+                ? .allowed : .refused(.error(.clusterAuthorizationFailed))
         }
         let mayHaveID = access.allows(.write, .transactionalID(v3AndBelowTransactionalId))
         let refused = v3AndBelowTopics.map(\.name).filter { !access.allows(.write, .topic($0)) }
@@ -55,7 +55,7 @@ extension AddPartitionsToTxnRequest: GuardedRequest {
                 : refused.contains(topic.name) ? .topicAuthorizationFailed : .operationNotAttempted
             var answer = AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult()
             answer.name = topic.name
-            answer.resultsByPartition = topic.partitions.results { part, index in
+            answer.resultsByPartition = topic.partitions.messages { part, index in
                 (part.partitionIndex, part.partitionErrorCode) = (index, code.rawValue)
             }
             return answer
@@ -76,18 +76,9 @@ extension TxnOffsetCommitRequest: GuardedRequest {
         let refused =
             whole == nil ? access.takeRefused(from: &topics, .read) { .topic($0.name) } : topics
         let code = whole ?? .topicAuthorizationFailed
-        let answers = refused.map { topic in
-            var answer = TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.results { part, asked in
-                (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
-            }
-            return answer
-        }
+        let answers = refused.refused(code)
         if whole != nil {
-            var response = TxnOffsetCommitResponse()
-            response.topics = answers
-            return .refused(response)
+            return .refused(.with { $0.topics = answers })
         }
         return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
     }
@@ -120,6 +111,19 @@ extension ListTransactionsRequest: GuardedRequest {
         .partly { response in
             response.transactionStates.removeAll {
                 !access.allows(.describe, .transactionalID($0.transactionalId))
+            }
+        }
+    }
+}
+
+extension [TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic] {
+    /// The same error for each partition.
+    func refused(_ code: ErrorCode) -> [TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic] {
+        if isEmpty { return [] }
+        return messages { answer, topic in
+            answer.name = topic.name
+            answer.partitions = topic.partitions.messages { part, asked in
+                (part.partitionIndex, part.errorCode) = (asked.partitionIndex, code.rawValue)
             }
         }
     }

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
@@ -70,7 +71,7 @@ final class FollowerSession: PartitionWaiter, Sendable {
     ) {
         if !isFirst {
             guard request.sessionEpoch == state.nextEpoch else {
-                return call.answer(FetchResponse(.invalidFetchSessionEpoch))
+                return call.answer(.error(.invalidFetchSessionEpoch))
             }
             state.nextEpoch = state.nextEpoch == .max ? 1 : state.nextEpoch + 1
         }

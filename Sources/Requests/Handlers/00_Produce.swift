@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
@@ -40,7 +41,10 @@ struct ProduceHandler: RequestHandler {
     let decompression = DecompressionPool()
 
     func handle(_ request: ProduceRequest, _ call: Call<ProduceResponse>) {
-        if let refusal = refusal(of: request) { return answerAll(request, refusal, call) }
+        guard request.acks >= -1, request.acks <= 1 else {
+            let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
+            return call.answer(.with { $0.responses = request.topicData.refused(refusal) })
+        }
         if namesPartitionTwice(request) {
             return call.close("a produce request that names a partition twice")
         }
@@ -123,14 +127,6 @@ struct ProduceHandler: RequestHandler {
         call.answerNothing()
     }
 
-    /// Why nothing of the request can be carried out.
-    private func refusal(of request: ProduceRequest) -> Refusal? {
-        guard request.acks >= -1, request.acks <= 1 else {
-            return Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
-        }
-        return nil
-    }
-
     private func namesPartitionTwice(_ request: ProduceRequest) -> Bool {
         struct Name: Hashable {
             let topic: ExactString
@@ -159,22 +155,4 @@ struct ProduceHandler: RequestHandler {
         }
     }
 
-    private func answerAll(
-        _ request: ProduceRequest, _ refusal: Refusal, _ call: Call<ProduceResponse>
-    ) {
-        var response = ProduceResponse()
-        for topic in request.topicData {
-            var answer = ProduceResponse.TopicProduceResponse()
-            answer.name = topic.name
-            answer.topicId = topic.topicId
-            for data in topic.partitionData {
-                var part = ProduceResponse.PartitionProduceResponse()
-                part.index = data.index
-                part.fill(refusal)
-                answer.partitionResponses.append(part)
-            }
-            response.responses.append(answer)
-        }
-        call.answer(response)
-    }
 }

@@ -53,7 +53,7 @@ struct FetchHandler: RequestHandler {
         if request.sessionEpoch >= 0,
             request.topics.contains(where: { $0.topic.utf8.count > TopicName.maximumLength })
         {
-            return call.answer(FetchResponse(.invalidTopicException))
+            return call.answer(.error(.invalidTopicException))
         }
         if let follower = request.follower {
             let loop = call.connection.loop
@@ -65,7 +65,7 @@ struct FetchHandler: RequestHandler {
         do throws(Refusal) {
             plan = try sessions.begin(request, world: world)
         } catch {
-            return call.answer(FetchResponse(error.code))
+            return call.answer(.error(error.code))
         }
 
         let allowance = call.usage?.fetchAllowance ?? .max
@@ -140,14 +140,6 @@ extension FetchOutcome {
             || data.divergingEpoch.epoch >= 0
             || target.sentHighWatermark.rawValue != data.highWatermark
             || target.sentLogStart.rawValue != data.logStartOffset
-    }
-}
-
-extension FetchResponse {
-    /// Refuses the whole request.
-    init(_ code: ErrorCode) {
-        self.init()
-        errorCode = code.rawValue
     }
 }
 

@@ -71,13 +71,9 @@ struct MetadataHandler: RequestHandler {
         var response = MetadataResponse()
         response.clusterId = image.clusterID
         let brokers = image.reachableBrokers(on: call.connection.listenerName)
-        for node in brokers {
-            var broker = MetadataResponse.MetadataResponseBroker()
-            broker.nodeId = node.id.rawValue
-            broker.host = node.host
-            broker.port = node.port
-            broker.rack = node.rack
-            response.brokers.append(broker)
+        response.brokers = brokers.messages { broker, node in
+            (broker.nodeId, broker.rack) = (node.id.rawValue, node.rack)
+            (broker.host, broker.port) = (node.host, node.port)
         }
         response.controllerId = brokers.forwarder(preferring: view.now.settings.nodeID).rawValue
         let withOperations = request.includeTopicAuthorizedOperations

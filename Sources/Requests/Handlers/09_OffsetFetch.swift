@@ -158,26 +158,20 @@ extension OffsetFetchResponse {
         errorCode = group.errorCode
         var found = group.topics
         if version < 2, let code = ErrorCode(rawValue: group.errorCode), code != .noError {
-            found = (asked.first?.topics ?? []).map { topic in
-                var answer = OffsetFetchResponseTopics()
+            found = (asked.first?.topics ?? []).messages { answer, topic in
                 answer.name = topic.name
                 answer.partitions = topic.partitionIndexes.map { .none(of: $0, code: code) }
-                return answer
             }
         }
-        topics = found.map { topic in
-            var answer = OffsetFetchResponseTopic()
+        topics = found.messages { answer, topic in
             answer.name = topic.name
-            answer.partitions = topic.partitions.map { partition in
-                var part = OffsetFetchResponsePartition()
+            answer.partitions = topic.partitions.messages { part, partition in
                 part.partitionIndex = partition.partitionIndex
                 part.committedOffset = partition.committedOffset
                 part.committedLeaderEpoch = partition.committedLeaderEpoch
                 part.metadata = partition.metadata
                 part.errorCode = partition.errorCode
-                return part
             }
-            return answer
         }
     }
 }

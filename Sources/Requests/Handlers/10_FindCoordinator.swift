@@ -44,8 +44,7 @@ struct FindCoordinatorHandler: RequestHandler {
         let image = view.now.image
         let brokers = image.reachableBrokers(on: call.connection.listenerName)
         let keys = call.version >= 4 ? request.coordinatorKeys.distinct : [request.key]
-        let found = keys.map { key in
-            var coordinator = FindCoordinatorResponse.Coordinator()
+        let found: [FindCoordinatorResponse.Coordinator] = keys.messages { coordinator, key in
             coordinator.key = key
             do throws(Refusal) {
                 if let failure { throw Refusal(.coordinatorNotAvailable, failure.message) }
@@ -59,7 +58,6 @@ struct FindCoordinatorHandler: RequestHandler {
                 coordinator.errorCode = error.code.rawValue
                 coordinator.errorMessage = error.message
             }
-            return coordinator
         }
         call.answer(.init(found))
     }

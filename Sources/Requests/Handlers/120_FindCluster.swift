@@ -14,10 +14,6 @@ struct FindClusterHandler: RequestHandler {
     /// Gets who asks. Calls back once, or never where nothing may be said for now.
     let answer: @Sendable (BrokerID, @escaping Reply) -> Void
 
-    init(_ answer: @escaping @Sendable (BrokerID, @escaping Reply) -> Void) {
-        self.answer = answer
-    }
-
     func handle(_ request: FindClusterRequest, _ call: Call<FindClusterResponse>) {
         answer(BrokerID(request.nodeId)) { call.answer(FindClusterResponse($0)) }
     }

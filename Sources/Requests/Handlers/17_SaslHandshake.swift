@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 package import ApusWireProtocol
@@ -16,7 +17,7 @@ where Request.Response: RefusableResponse {
                 "\(connection.peer) tried SASL, which \(connection.listenerName) does not "
                     + "use: set security.protocol=PLAINTEXT (or SSL) in the client")
         }
-        call.answer(.notAllowed(.illegalSaslState))
+        call.answer(.error(.illegalSaslState))
     }
 }
 

@@ -50,12 +50,10 @@ struct ApiVersionsHandler: RequestHandler {
         }
         // Kafka's clients read a least version of 0 from version 4 on (KAFKA-17011).
         let named = SupportedFeatures.all.filter { call.version >= 4 || $0.minimum > 0 }
-        response.supportedFeatures = named.map { range in
-            var supported = ApiVersionsResponse.SupportedFeatureKey()
+        response.supportedFeatures = named.messages { supported, range in
             supported.name = range.name
             supported.minVersion = range.minimum
             supported.maxVersion = range.maximum
-            return supported
         }
         call.answer(response)
     }

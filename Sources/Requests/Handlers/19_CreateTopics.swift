@@ -1,4 +1,5 @@
 package import ApusCoordination
+internal import ApusMetadata
 package import ApusWireProtocol
 
 /// CreateTopics, versions 0 to 7: partitions and replication factor or explicit assignments,
@@ -17,8 +18,6 @@ extension CreateTopicsRequest: ForwardedRequest {
     }
 
     package func refused(_ refusal: Refusal) -> CreateTopicsResponse {
-        var response = CreateTopicsResponse()
-        response.topics = refusal.each(of: topics) { $0.name = $1.name }
-        return response
+        .with { $0.topics = refusal.each(of: topics) { $0.name = $1.name } }
     }
 }

@@ -29,10 +29,8 @@ extension DeleteTopicsRequest: ForwardedRequest {
 
     package func refused(_ refusal: Refusal) -> DeleteTopicsResponse {
         // Below version 6 there are but names.
-        let named = topicNames.map { name in
-            var topic = DeleteTopicState()
+        let named: [DeleteTopicState] = topicNames.messages { topic, name in
             topic.name = name
-            return topic
         }
         var response = DeleteTopicsResponse()
         response.responses = refusal.each(of: topics + named) { result, topic in

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
@@ -17,11 +18,10 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
         let cluster = view.now
         var response = OffsetForLeaderEpochResponse()
         var named = NamedOnce<TopicPartition>()
-        for topic in request.topics {
-            var answer = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
+        response.topics = request.topics.messages { answer, topic in
             answer.topic = topic.topic
-            for asked in topic.partitions where named.insert(topic.topic, asked.partition) {
-                var part = OffsetForLeaderEpochResponse.EpochEndOffset()
+            let distinct = topic.partitions.filter { named.insert(topic.topic, $0.partition) }
+            answer.partitions = distinct.messages { part, asked in
                 part.partition = asked.partition
                 do throws(Refusal) {
                     let partition = try cluster.partition(topic.topic, asked.partition)
@@ -35,9 +35,7 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
                 } catch {
                     part.errorCode = error.code.rawValue
                 }
-                answer.partitions.append(part)
             }
-            response.topics.append(answer)
         }
         call.answer(response)
     }

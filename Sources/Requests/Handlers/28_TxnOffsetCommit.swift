@@ -94,18 +94,8 @@ extension OffsetCommitRequest {
 extension TxnOffsetCommitResponse {
     /// One code for all partitions.
     fileprivate init(_ request: TxnOffsetCommitRequest, _ code: ErrorCode) {
-        let refusal = OffsetCommitRequest(request).topics.map { topic in
-            var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { partition in
-                var part = OffsetCommitResponse.OffsetCommitResponsePartition()
-                part.partitionIndex = partition.partitionIndex
-                part.errorCode = code.rawValue
-                return part
-            }
-            return answer
-        }
-        self.init(refusal)
+        self.init()
+        topics = request.topics.refused(code)
     }
 
     fileprivate init(_ topics: [OffsetCommitResponse.OffsetCommitResponseTopic]) {

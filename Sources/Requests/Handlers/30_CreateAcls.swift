@@ -22,9 +22,7 @@ extension CreateAclsRequest: ControllerRequest {
     ) -> Decision<CreateAclsResponse> { machine.createAcls(self, context) }
 
     package func refused(_ refusal: Refusal) -> CreateAclsResponse {
-        var response = CreateAclsResponse()
-        response.results = refusal.each(of: creations) { _, _ in }
-        return response
+        .with { $0.results = refusal.each(of: creations) { _, _ in } }
     }
 }
 
@@ -34,9 +32,7 @@ extension DeleteAclsRequest: ControllerRequest {
     ) -> Decision<DeleteAclsResponse> { machine.deleteAcls(self) }
 
     package func refused(_ refusal: Refusal) -> DeleteAclsResponse {
-        var response = DeleteAclsResponse()
-        response.filterResults = refusal.each(of: filters) { _, _ in }
-        return response
+        .with { $0.filterResults = refusal.each(of: filters) { _, _ in } }
     }
 }
 

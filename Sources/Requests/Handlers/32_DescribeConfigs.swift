@@ -1,3 +1,4 @@
+internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
@@ -48,8 +49,7 @@ struct DescribeConfigsHandler: RequestHandler {
                     .filter { wanted.isEmpty || wanted.contains($0.name) }
                     .map { $0.described(for: request) }
             } catch {
-                result.errorCode = error.code.rawValue
-                result.errorMessage = error.message
+                result.fail(error)
             }
             response.results.append(result)
             entryCount += 1 + result.configs.count
@@ -119,12 +119,10 @@ extension ConfigurationEntry {
         result.configType = kind.rawValue
         if request.includeDocumentation { result.documentation = documentation }
         if request.includeSynonyms {
-            result.synonyms = synonyms.map { known in
-                var synonym = DescribeConfigsResponse.DescribeConfigsSynonym()
+            result.synonyms = synonyms.messages { synonym, known in
                 synonym.name = known.name
                 synonym.value = known.value
                 synonym.source = known.source.rawValue
-                return synonym
             }
         }
         return result

@@ -1,4 +1,5 @@
 package import ApusCoordination
+internal import ApusMetadata
 package import ApusWireProtocol
 
 /// AlterConfigs, versions 0 to 2: replaces all settings of a resource at once. Superseded by
@@ -11,11 +12,6 @@ extension AlterConfigsRequest: ForwardedRequest {
     }
 
     package func refused(_ refusal: Refusal) -> AlterConfigsResponse {
-        var response = AlterConfigsResponse()
-        response.responses = refusal.each(of: resources) { result, resource in
-            (result.resourceType, result.resourceName) =
-                (resource.resourceType, resource.resourceName)
-        }
-        return response
+        .with { $0.responses = resources.map { .init($0.resourceType, $0.resourceName, refusal) } }
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
@@ -16,19 +17,14 @@ struct AlterReplicaLogDirsHandler: RequestHandler {
         var response = AlterReplicaLogDirsResponse()
         var named = NamedOnce<TopicPartition>()
         for directory in request.dirs {
-            for topic in directory.topics {
-                var result = AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult()
+            response.results += directory.topics.messages { result, topic in
                 result.topicName = topic.name
-                result.partitions = topic.partitions.filter { named.insert(topic.name, $0) }.map {
-                    index in
+                let distinct = topic.partitions.filter { named.insert(topic.name, $0) }
+                result.partitions = distinct.messages { partition, index in
                     let id = TopicPartition(topic: topic.name, partition: PartitionIndex(index))
-                    var partition =
-                        AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult()
                     partition.partitionIndex = index
                     partition.errorCode = moves.begin(id, to: directory.path).rawValue
-                    return partition
                 }
-                response.results.append(result)
             }
         }
         call.answer(response)

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
@@ -54,9 +55,7 @@ struct DescribeLogDirsHandler: RequestHandler {
                 guard let partition = describe(log, isCopy: isCopy) else { continue }
                 let name = log.topicPartition.topic
                 if result.topics.last?.name != name {
-                    var topic = DescribeLogDirsResponse.DescribeLogDirsTopic()
-                    topic.name = name
-                    result.topics.append(topic)
+                    result.topics.append(.with { $0.name = name })
                 }
                 result.topics[result.topics.count - 1].partitions.append(partition)
             }
@@ -69,10 +68,8 @@ struct DescribeLogDirsHandler: RequestHandler {
             }
             response.results.append(result)
         }
-        for path in storage.unusableDirectories {
-            var result = DescribeLogDirsResponse.DescribeLogDirsResult()
+        response.results += storage.unusableDirectories.messages { result, path in
             (result.logDir, result.errorCode) = (path, ErrorCode.kafkaStorageError.rawValue)
-            response.results.append(result)
         }
         return response
     }

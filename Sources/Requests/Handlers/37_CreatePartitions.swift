@@ -25,8 +25,6 @@ extension CreatePartitionsRequest: ForwardedRequest {
     }
 
     package func refused(_ refusal: Refusal) -> CreatePartitionsResponse {
-        var response = CreatePartitionsResponse()
-        response.results = refusal.each(of: topics) { $0.name = $1.name }
-        return response
+        .with { $0.results = refusal.each(of: topics) { $0.name = $1.name } }
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusCoordinatorShards
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -14,9 +15,7 @@ struct DeleteGroupsHandler: RequestHandler {
     func handle(_ request: DeleteGroupsRequest, _ call: Call<DeleteGroupsResponse>) {
         let asked = request.groupsNames.distinct
         let results = Results(asked.count) { results in
-            var response = DeleteGroupsResponse()
-            response.results = results
-            call.answer(response)
+            call.answer(.with { $0.results = results })
         }
         if !asked.isEmpty { delete(0, of: asked, call, results) }
     }

@@ -1,4 +1,5 @@
 package import ApusCoordination
+internal import ApusMetadata
 package import ApusWireProtocol
 
 /// ElectLeaders, versions 0 to 2 (KIP-183, KIP-460): partitions go back to their first replica; or one that
@@ -13,11 +14,9 @@ extension ElectLeadersRequest: ForwardedRequest {
         var response = ElectLeadersResponse()
         response.errorCode = refusal.code.rawValue
         // In version 0 only partitions have a code.
-        response.replicaElectionResults = (topicPartitions ?? []).map { topic in
-            var result = ElectLeadersResponse.ReplicaElectionResult()
+        response.replicaElectionResults = (topicPartitions ?? []).messages { result, topic in
             result.topic = topic.topic
             result.partitionResult = refusal.each(of: topic.partitions) { $0.partitionId = $1 }
-            return result
         }
         return response
     }

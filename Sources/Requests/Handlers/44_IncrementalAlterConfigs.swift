@@ -1,4 +1,5 @@
 package import ApusCoordination
+internal import ApusMetadata
 package import ApusWireProtocol
 
 /// IncrementalAlterConfigs, versions 0 and 1 (KIP-339): set, delete, append to and subtract from
@@ -12,11 +13,6 @@ extension IncrementalAlterConfigsRequest: ForwardedRequest {
     }
 
     package func refused(_ refusal: Refusal) -> IncrementalAlterConfigsResponse {
-        var response = IncrementalAlterConfigsResponse()
-        response.responses = refusal.each(of: resources) { result, resource in
-            (result.resourceType, result.resourceName) =
-                (resource.resourceType, resource.resourceName)
-        }
-        return response
+        .with { $0.responses = resources.map { .init($0.resourceType, $0.resourceName, refusal) } }
     }
 }

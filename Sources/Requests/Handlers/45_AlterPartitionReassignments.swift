@@ -12,9 +12,6 @@ extension AlterPartitionReassignmentsRequest: ForwardedRequest {
         machine.alterPartitionReassignments(self)
     }
 
-    package func refused(_ refusal: Refusal) -> AlterPartitionReassignmentsResponse {
-        var response = AlterPartitionReassignmentsResponse()
-        (response.errorCode, response.errorMessage) = (refusal.code.rawValue, refusal.message)
-        return response
-    }
 }
+
+extension AlterPartitionReassignmentsResponse: CodedResult {}

@@ -12,9 +12,6 @@ extension ListPartitionReassignmentsRequest: ForwardedRequest {
         machine.listPartitionReassignments(self)
     }
 
-    package func refused(_ refusal: Refusal) -> ListPartitionReassignmentsResponse {
-        var response = ListPartitionReassignmentsResponse()
-        (response.errorCode, response.errorMessage) = (refusal.code.rawValue, refusal.message)
-        return response
-    }
 }
+
+extension ListPartitionReassignmentsResponse: CodedResult {}

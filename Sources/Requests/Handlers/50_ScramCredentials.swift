@@ -60,9 +60,7 @@ extension AlterUserScramCredentialsRequest: ForwardedRequest {
 
     package func refused(_ refusal: Refusal) -> AlterUserScramCredentialsResponse {
         let users = (deletions.map(\.name) + upsertions.map(\.name)).distinct
-        var response = AlterUserScramCredentialsResponse()
-        response.results = refusal.each(of: users) { $0.user = $1 }
-        return response
+        return .with { $0.results = refusal.each(of: users) { $0.user = $1 } }
     }
 }
 

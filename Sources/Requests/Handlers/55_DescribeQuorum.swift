@@ -77,18 +77,14 @@ extension QuorumDriver {
         var response = DescribeQuorumResponse()
         response.errorMessage = nil
         response.topics = [topic]
-        response.nodes = machine.voters.voters.map { voter in
-            var node = DescribeQuorumResponse.Node()
+        response.nodes = machine.voters.voters.messages { node, voter in
             node.nodeId = voter.id.rawValue
-            node.listeners = voter.endpoints.map { endpoint in
-                var listener = DescribeQuorumResponse.Listener()
+            node.listeners = voter.endpoints.messages { listener, endpoint in
                 (listener.name, listener.host, listener.port) =
                     (endpoint.name, endpoint.host, endpoint.port)
-                return listener
             }
             let moved = machine.unrecordedEndpoints(of: voter, at: loop.now)?.first
             node.unrecordedAddress = moved.map { "\(Endpoint(host: $0.host, port: $0.port))" }
-            return node
         }
         return response
     }

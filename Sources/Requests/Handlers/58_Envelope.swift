@@ -97,7 +97,7 @@ struct EnvelopeHandler: RequestHandler {
                 let origin = RequestOrigin(version: version, client: client, forwarding: forwarding)
                 func decide(_ reply: @escaping RecentResponses.Reply) {
                     serve(request, origin) { response in
-                        guard var response else { return reply(EnvelopeResponse(.notController)) }
+                        guard var response else { return reply(.error(.notController)) }
                         if case .partly(let complete) = verdict { complete(&response) }
                         reply(call.envelope(around: response, to: header))
                     }
@@ -131,7 +131,7 @@ struct EnvelopeHandler: RequestHandler {
 }
 
 extension Call<EnvelopeResponse> {
-    fileprivate func refuse(_ code: ErrorCode) { answer(EnvelopeResponse(code)) }
+    fileprivate func refuse(_ code: ErrorCode) { answer(.error(code)) }
 
     fileprivate func envelope(
         around response: some ResponseMessage, to header: RequestHeader
@@ -140,16 +140,7 @@ extension Call<EnvelopeResponse> {
         ResponseHeader(correlationId: header.correlationId).encode(
             into: &writer, apiKey: header.apiKey, apiVersion: header.apiVersion)
         response.encode(into: &writer, version: header.apiVersion)
-        if writer.isOverfull { return EnvelopeResponse(.unknownServerError) }
-        var envelope = EnvelopeResponse()
-        envelope.responseData = writer.finish()
-        return envelope
-    }
-}
-
-extension EnvelopeResponse {
-    fileprivate init(_ code: ErrorCode) {
-        self.init()
-        errorCode = code.rawValue
+        if writer.isOverfull { return .error(.unknownServerError) }
+        return .with { $0.responseData = writer.finish() }
     }
 }

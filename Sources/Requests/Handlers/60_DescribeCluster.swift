@@ -27,14 +27,12 @@ struct DescribeClusterHandler: RequestHandler {
         response.clusterId = image.clusterID
         let brokers = image.reachableBrokers(
             on: call.connection.listenerName, includingFenced: request.includeFencedBrokers)
-        for node in brokers {
-            var broker = DescribeClusterResponse.DescribeClusterBroker()
+        response.brokers = brokers.messages { broker, node in
             broker.brokerId = node.id.rawValue
             broker.host = node.host
             broker.port = node.port
             broker.rack = node.rack
             broker.isFenced = node.isFenced
-            response.brokers.append(broker)
         }
         response.controllerId = brokers.forwarder(preferring: view.now.settings.nodeID).rawValue
         if request.includeClusterAuthorizedOperations {
@@ -58,7 +56,7 @@ struct DescribeControllersHandler: RequestHandler {
         DescribeClusterResponse
     > {
         access.allows(.clusterAction, .cluster) || access.allows(.alter, .cluster)
-            ? request.restrict(to: access) : .refused(.notAllowed(.clusterAuthorizationFailed))
+            ? request.restrict(to: access) : .refused(.error(.clusterAuthorizationFailed))
     }
 
     func handle(_ request: DescribeClusterRequest, _ call: Call<DescribeClusterResponse>) {

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
@@ -15,31 +16,26 @@ struct DescribeProducersHandler: RequestHandler {
         let cluster = view.now
         var response = DescribeProducersResponse()
         var named = NamedOnce<TopicPartition>()
-        for topic in request.topics {
-            var answer = DescribeProducersResponse.TopicResponse()
+        response.topics = request.topics.messages { answer, topic in
             answer.name = topic.name
-            for index in topic.partitionIndexes where named.insert(topic.name, index) {
-                var part = DescribeProducersResponse.PartitionResponse()
+            let distinct = topic.partitionIndexes.filter { named.insert(topic.name, $0) }
+            answer.partitions = distinct.messages { part, index in
                 part.partitionIndex = index
                 do throws(Refusal) {
                     let partition = try cluster.replica(topic.name, index)
-                    part.activeProducers = try partition.producers().map { known in
-                        var state = DescribeProducersResponse.ProducerState()
+                    part.activeProducers = try partition.producers().messages { state, known in
                         state.producerId = known.id.rawValue
                         state.producerEpoch = Int32(known.epoch.rawValue)
                         state.lastSequence = known.lastSequence
                         state.lastTimestamp = known.lastTimestamp.rawValue
                         state.coordinatorEpoch = known.coordinatorEpoch
                         state.currentTxnStartOffset = known.transactionStart.rawValue
-                        return state
                     }
                 } catch {
                     part.errorCode = error.code.rawValue
                     part.errorMessage = error.message
                 }
-                answer.partitions.append(part)
             }
-            response.topics.append(answer)
         }
         call.answer(response)
     }

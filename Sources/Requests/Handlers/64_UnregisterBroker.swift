@@ -16,9 +16,6 @@ extension UnregisterBrokerRequest: ForwardedRequest {
         image.broker(BrokerID(brokerId)).map { ["\($0.id)".exact: $0.incarnationID] } ?? [:]
     }
 
-    package func refused(_ refusal: Refusal) -> UnregisterBrokerResponse {
-        var response = UnregisterBrokerResponse()
-        (response.errorCode, response.errorMessage) = (refusal.code.rawValue, refusal.message)
-        return response
-    }
 }
+
+extension UnregisterBrokerResponse: CodedResult {}

@@ -1,4 +1,5 @@
 internal import ApusCoordinatorShards
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -16,9 +17,7 @@ struct DescribeTransactionsHandler: RequestHandler {
         typealias State = DescribeTransactionsResponse.TransactionState
         let ids = request.transactionalIds.distinct
         let gathered = Gathered<State>(ids.count) { states in
-            var response = DescribeTransactionsResponse()
-            response.transactionStates = states
-            call.answer(response)
+            call.answer(.with { $0.transactionStates = states })
         }
         for (index, id) in ids.enumerated() {
             transactions.submit(id, for: call) {
@@ -26,9 +25,7 @@ struct DescribeTransactionsHandler: RequestHandler {
             } answer: { (result: Result<State, Refusal>) in
                 gathered.put(
                     result.orElse { refusal in
-                        var state = State()
-                        (state.transactionalId, state.errorCode) = (id, refusal.code.rawValue)
-                        return state
+                        .with { ($0.transactionalId, $0.errorCode) = (id, refusal.code.rawValue) }
                     }, at: index)
             }
         }

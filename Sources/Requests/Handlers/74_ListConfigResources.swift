@@ -21,11 +21,9 @@ struct ListConfigResourcesHandler: RequestHandler {
                 response.configResources = []
                 return call.answer(response)
             }
-            response.configResources += names(of: type, in: image).map { name in
-                var resource = ListConfigResourcesResponse.ConfigResource()
+            response.configResources += names(of: type, in: image).messages { resource, name in
                 resource.resourceType = type.rawValue
                 resource.resourceName = name
-                return resource
             }
         }
         call.answer(response)

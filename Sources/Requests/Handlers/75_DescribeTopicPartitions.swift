@@ -76,9 +76,7 @@ extension TopicImage {
         topic.topicId = id
         topic.isInternal = isInternal
         topic.topicAuthorizedOperations = AuthorizedOperations.topic
-        topic.partitions = page.map { partition in
-            var described =
-                DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()
+        topic.partitions = page.messages { described, partition in
             described.partitionIndex = partition.index.rawValue
             described.leaderId = partition.leader.rawValue
             described.leaderEpoch = partition.leaderEpoch.rawValue
@@ -87,7 +85,6 @@ extension TopicImage {
             described.eligibleLeaderReplicas = partition.eligibleLeaderReplicas.map(\.rawValue)
             described.lastKnownElr = partition.lastKnownEligibleLeaderReplicas.map(\.rawValue)
             described.offlineReplicas = partition.offlineReplicas(in: image)
-            return described
         }
         return topic
     }

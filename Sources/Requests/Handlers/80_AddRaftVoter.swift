@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
@@ -53,9 +54,7 @@ struct QuorumLeader: Sendable {
             if time < deadline {
                 _ = loop.schedule(at: time) { attempt(request, call, until: deadline) }
             } else {
-                var response = Request.Response()
-                response.errorCode = ErrorCode.requestTimedOut.rawValue
-                call.answer(response)
+                call.answer(.error(.requestTimedOut))
             }
         }
         guard let leader = quorum.machine.knownLeader, let link = peers.link(to: leader) else {

@@ -78,10 +78,7 @@ extension RemoveRaftVoterRequest: QuorumMessage {}
 extension UpdateRaftVoterRequest: QuorumMessage {}
 
 extension QuorumResponse where Self: CodedResponse {
-    init(_ error: QuorumMessageError) {
-        self.init()
-        errorCode = error.code.rawValue
-    }
+    init(_ error: QuorumMessageError) { self = .error(error.code) }
 }
 
 extension VoteResponse: QuorumResponse {

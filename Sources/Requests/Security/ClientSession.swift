@@ -174,7 +174,7 @@ final class ClientSession: ConnectionHandler {
         let (request, head) = try read(frame, SaslAuthenticateRequest.self)
         let call = router.call(SaslAuthenticateResponse.self, head, on: connection)
         guard case .loggingIn(var login, let mechanism, isBare: false) = state else {
-            call.answer(.notAllowed(.illegalSaslState))
+            call.answer(.error(.illegalSaslState))
             return refuse(connection, "it did not choose a mechanism first")
         }
         step(&login, mechanism, request.authBytes, on: connection) { answer in

@@ -168,21 +168,13 @@ struct Registration: Sendable {
             storage.hasAll(of: $0) ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
-        request.features = SupportedFeatures.all.map { range in
-            var feature = BrokerRegistrationRequest.Feature()
-            feature.name = range.name
-            feature.minSupportedVersion = range.minimum
-            feature.maxSupportedVersion = range.maximum
-            return feature
-        }
-        request.listeners = advertised.map { listener in
-            var entry = BrokerRegistrationRequest.Listener()
+        request.features = SupportedFeatures.all.map { .init($0) }
+        request.listeners = advertised.messages { entry, listener in
             entry.name = listener.name
             entry.host = listener.host
             entry.port = listener.port
             entry.securityProtocol =
                 configuration.addresses.securityProtocol(of: listener.name).rawValue
-            return entry
         }
         return request
     }

@@ -31,9 +31,7 @@ extension Node {
         topic.numPartitions = partitions.map { Int32(clamping: max($0, 0)) } ?? -1
         topic.replicationFactor = replicationFactor.map { Int16(clamping: max($0, 0)) } ?? -1
         topic.configs = settings.sorted { $0.key < $1.key }.map { name, value in
-            var setting = CreateTopicsRequest.CreatableTopicConfig()
-            (setting.name, setting.value) = (name, value)
-            return setting
+            .with { ($0.name, $0.value) = (name, value) }
         }
         let deadline = deadline
         let mayGrow = try calls.broker.view.now.settings.mayHaveCompany

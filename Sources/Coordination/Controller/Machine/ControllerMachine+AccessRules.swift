@@ -14,8 +14,7 @@ extension ControllerMachine {
         var known: Set<AccessRule> = []
         var loaded: [AccessPattern: Set<Principal>] = [:]
         var (response, records) = (CreateAclsResponse(), [MetadataRecord]())
-        for creation in request.creations {
-            var result = CreateAclsResponse.AclCreationResult()
+        response.results = request.creations.messages { result, creation in
             do throws(Refusal) {
                 let rule = try AccessRule(creation)
                 guard records.count < Self.recordLimit else {
@@ -32,7 +31,6 @@ extension ControllerMachine {
             } catch {
                 (result.errorCode, result.errorMessage) = (error.code.rawValue, error.message)
             }
-            response.results.append(result)
         }
         return Decision(response, records: records, isAtomic: false)
     }
@@ -43,8 +41,7 @@ extension ControllerMachine {
         var (response, records) = (DeleteAclsResponse(), [MetadataRecord]())
         var taken: Set<UUID128> = []
         var work = 0
-        for asked in request.filters {
-            var result = DeleteAclsResponse.DeleteAclsFilterResult()
+        response.filterResults = request.filters.messages { result, asked in
             do throws(Refusal) {
                 guard work < Self.filterWorkLimit else {
                     throw Refusal(
@@ -62,15 +59,12 @@ extension ControllerMachine {
                 }
                 for (id, rule) in AccessRules.sorted(found) {
                     taken.insert(id)
-                    var removal = RemoveAccessControlEntryRecord()
-                    removal.id = id
-                    records.append(.removeAccessControlEntry(removal))
+                    records.append(.removeAccessControlEntry(.with { $0.id = id }))
                     result.matchingAcls.append(.init(rule))
                 }
             } catch {
                 (result.errorCode, result.errorMessage) = (error.code.rawValue, error.message)
             }
-            response.filterResults.append(result)
         }
         return Decision(response, records: records, isAtomic: false)
     }

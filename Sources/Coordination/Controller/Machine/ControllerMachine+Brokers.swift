@@ -18,8 +18,7 @@ extension ControllerMachine {
             try checkSuccession(of: request, context)
             try checkOrder(of: request)
         } catch {
-            response.errorCode = error.code.rawValue
-            return Decision(response)
+            return Decision(.error(error.code))
         }
         let id = BrokerID(request.brokerId)
         var record = RegisterBrokerRecord()
@@ -27,21 +26,8 @@ extension ControllerMachine {
         record.incarnationId = request.incarnationId
         record.brokerEpoch = context.nextOffset.rawValue
         record.rack = request.rack
-        record.endPoints = request.listeners.map { listener in
-            var endpoint = RegisterBrokerRecord.BrokerEndpoint()
-            endpoint.name = listener.name
-            endpoint.host = listener.host
-            endpoint.port = listener.port
-            endpoint.securityProtocol = listener.securityProtocol
-            return endpoint
-        }
-        record.features = request.features.map { offered in
-            var feature = RegisterBrokerRecord.BrokerFeature()
-            feature.name = offered.name
-            feature.minSupportedVersion = offered.minSupportedVersion
-            feature.maxSupportedVersion = offered.maxSupportedVersion
-            return feature
-        }
+        record.endPoints = request.listeners.map { .init($0.endpoint) }
+        record.features = request.features.map { .init($0.range) }
         if image.metadataVersion.recordsDirectories { record.logDirs = request.logDirs }
         var records: [MetadataRecord] = []
         if let existing = image.broker(id), existing.incarnationID == request.incarnationId {

@@ -19,19 +19,8 @@ extension ControllerMachine {
         record.controllerId = request.controllerId
         record.incarnationId = request.incarnationId
         record.zkMigrationReady = request.zkMigrationReady
-        record.endPoints = request.listeners.map { listener in
-            var endpoint = RegisterControllerRecord.ControllerEndpoint()
-            (endpoint.name, endpoint.host) = (listener.name, listener.host)
-            (endpoint.port, endpoint.securityProtocol) = (listener.port, listener.securityProtocol)
-            return endpoint
-        }
-        record.features = request.features.map { offered in
-            var feature = RegisterControllerRecord.ControllerFeature()
-            feature.name = offered.name
-            feature.minSupportedVersion = offered.minSupportedVersion
-            feature.maxSupportedVersion = offered.maxSupportedVersion
-            return feature
-        }
+        record.endPoints = request.listeners.map { .init($0.endpoint) }
+        record.features = request.features.map { .init($0.range) }
         return Decision(response, records: [.registerController(record)])
     }
 

@@ -28,8 +28,7 @@ extension ControllerMachine {
                         for: topic, room: Self.recordLimit - records.count, context)
                 }
             } catch {
-                result.errorCode = error.code.rawValue
-                result.errorMessage = error.message
+                result.fail(error)
             }
             response.results.append(result)
         }

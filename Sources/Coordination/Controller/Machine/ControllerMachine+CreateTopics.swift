@@ -51,11 +51,7 @@ extension ControllerMachine {
                 response.topics.append(
                     plan.result(for: topic.name, hidingID: request.validateOnly))
             } catch {
-                var result = CreateTopicsResponse.CreatableTopicResult()
-                result.name = topic.name
-                result.errorCode = error.code.rawValue
-                result.errorMessage = error.message
-                response.topics.append(result)
+                response.topics += error.each(of: [topic]) { $0.name = $1.name }
             }
         }
         return Decision(response, records: request.validateOnly ? [] : records)
@@ -135,14 +131,12 @@ extension ControllerMachine {
             result.topicId = hidingID ? .zero : id
             result.numPartitions = Int32(assignments.count)
             result.replicationFactor = Int16(clamping: assignments.first?.count ?? 0)
-            result.configs = effectiveSettings.map { setting in
-                var config = CreateTopicsResponse.CreatableTopicConfigs()
+            result.configs = effectiveSettings.messages { config, setting in
                 config.name = setting.name
                 config.value = setting.isSensitive ? nil : setting.value
                 config.readOnly = setting.isReadOnly
                 config.configSource = setting.source.rawValue
                 config.isSensitive = setting.isSensitive
-                return config
             }
             return result
         }

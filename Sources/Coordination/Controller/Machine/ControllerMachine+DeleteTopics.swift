@@ -40,12 +40,9 @@ extension ControllerMachine {
                         .policyViolation,
                         "One request can delete at most \(Self.recordLimit) topics.")
                 }
-                var record = RemoveTopicRecord()
-                record.topicId = target.id
-                records.append(.removeTopic(record))
+                records.append(.removeTopic(.with { $0.topicId = target.id }))
             } catch {
-                result.errorCode = error.code.rawValue
-                result.errorMessage = error.message
+                result.fail(error)
             }
             response.responses.append(result)
         }

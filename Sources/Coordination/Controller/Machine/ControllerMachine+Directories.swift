@@ -14,19 +14,15 @@ extension ControllerMachine {
         var response = AssignReplicasToDirsResponse()
         let broker = BrokerID(request.brokerId)
         guard image.broker(broker)?.epoch.rawValue == request.brokerEpoch else {
-            response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
-            return Decision(response)
+            return Decision(.error(.staleBrokerEpoch))
         }
         var records: [MetadataRecord] = []
         var named: [TopicID: Set<Int32>] = [:]
-        response.directories = request.directories.map { directory in
-            var answer = AssignReplicasToDirsResponse.DirectoryData()
+        response.directories = request.directories.messages { answer, directory in
             answer.id = directory.id
-            answer.topics = directory.topics.map { topic in
-                var topicAnswer = AssignReplicasToDirsResponse.TopicData()
+            answer.topics = directory.topics.messages { topicAnswer, topic in
                 topicAnswer.topicId = topic.topicId
-                topicAnswer.partitions = topic.partitions.map { partition in
-                    var result = AssignReplicasToDirsResponse.PartitionData()
+                topicAnswer.partitions = topic.partitions.messages { result, partition in
                     result.partitionIndex = partition.partitionIndex
                     do throws(Refusal) {
                         guard
@@ -38,11 +34,8 @@ extension ControllerMachine {
                     } catch {
                         result.errorCode = error.code.rawValue
                     }
-                    return result
                 }
-                return topicAnswer
             }
-            return answer
         }
         return Decision(response, records: records, isAtomic: false)
     }

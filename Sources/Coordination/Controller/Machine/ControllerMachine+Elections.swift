@@ -50,12 +50,10 @@ extension ControllerMachine {
             return result
         }
         if let named = request.topicPartitions {
-            for (name, partitions) in named.map({ ($0.topic, $0.partitions) }) {
-                var answer = ElectLeadersResponse.ReplicaElectionResult()
-                answer.topic = name
-                let topic = image.topic(named: name)
-                answer.partitionResult = Set(partitions).sorted().map { elect(topic, $0) }
-                response.replicaElectionResults.append(answer)
+            response.replicaElectionResults = named.messages { answer, asked in
+                answer.topic = asked.topic
+                let topic = image.topic(named: asked.topic)
+                answer.partitionResult = Set(asked.partitions).sorted().map { elect(topic, $0) }
             }
             return Decision(response, records: records, isAtomic: false)
         }

@@ -191,11 +191,9 @@ extension UpdateFeaturesRequest {
         var response = UpdateFeaturesResponse()
         (response.errorCode, response.errorMessage) = (code, refusal?.message)
         // Up to version 1.
-        response.results = featureUpdates.map { update in
-            var result = UpdateFeaturesResponse.UpdatableFeatureResult()
+        response.results = featureUpdates.messages { result, update in
             result.feature = update.feature
             (result.errorCode, result.errorMessage) = (code, refusal?.message)
-            return result
         }
         return response
     }

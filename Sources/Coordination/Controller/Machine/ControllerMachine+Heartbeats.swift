@@ -62,9 +62,7 @@ extension ControllerMachine {
         if record.logDirs.isEmpty { return [] }
         let changes = partitionChanges(.lost(broker.id)) { partition in
             guard let directory = partition.directory(on: broker.id), lost.contains(directory)
-            else {
-                return nil
-            }
+            else { return nil }
             return loss(of: broker.id, by: partition)
         }
         return changes + [.brokerRegistrationChange(record)]

@@ -12,16 +12,13 @@ extension ControllerMachine {
         var response = AlterPartitionResponse()
         let sender = BrokerID(request.brokerId)
         guard image.broker(sender)?.epoch.rawValue == request.brokerEpoch else {
-            response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
-            return Decision(response)
+            return Decision(.error(.staleBrokerEpoch))
         }
         var records: [MetadataRecord] = []
         var named: [TopicID: Set<Int32>] = [:]
-        response.topics = request.topics.map { topic in
-            var answer = AlterPartitionResponse.TopicData()
+        response.topics = request.topics.messages { answer, topic in
             answer.topicId = topic.topicId
-            answer.partitions = topic.partitions.map { asked in
-                var result = AlterPartitionResponse.PartitionData()
+            answer.partitions = topic.partitions.messages { result, asked in
                 result.partitionIndex = asked.partitionIndex
                 do throws(Refusal) {
                     guard named[topic.topicId, default: []].insert(asked.partitionIndex).inserted
@@ -30,7 +27,7 @@ extension ControllerMachine {
                         if let record = try withdrawal(of: sender, asked, of: topic.topicId) {
                             records.append(record)
                         }
-                        return result
+                        return
                     }
                     let partition = try self.partition(asked, of: topic.topicId, for: sender)
                     var change = PartitionChange(partition)
@@ -51,9 +48,7 @@ extension ControllerMachine {
                 } catch {
                     result.errorCode = error.code.rawValue
                 }
-                return result
             }
-            return answer
         }
         return Decision(response, records: records, isAtomic: false)
     }

@@ -13,14 +13,12 @@ extension ControllerMachine {
         var response = AllocateProducerIdsResponse()
         let broker = image.broker(BrokerID(request.brokerId))
         guard let broker, broker.epoch.rawValue == request.brokerEpoch else {
-            response.errorCode = ErrorCode.staleBrokerEpoch.rawValue
-            return Decision(response)
+            return Decision(.error(.staleBrokerEpoch))
         }
         let first = image.nextProducerID.rawValue
         let (next, overflow) = first.addingReportingOverflow(Int64(Self.producerIDBlock))
         guard !overflow else {
-            response.errorCode = ErrorCode.unknownServerError.rawValue
-            return Decision(response)
+            return Decision(.error(.unknownServerError))
         }
         response.producerIdStart = first
         response.producerIdLen = Self.producerIDBlock

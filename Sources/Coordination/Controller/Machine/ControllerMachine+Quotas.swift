@@ -110,9 +110,7 @@ extension Refusal {
 extension AlterClientQuotasResponse {
     /// The same refusal for each entity of the request.
     package static func refusal(_ refusal: Refusal, of request: AlterClientQuotasRequest) -> Self {
-        var response = Self()
-        response.entries = request.entries.map { .init($0, refusal: refusal) }
-        return response
+        .with { $0.entries = request.entries.map { .init($0, refusal: refusal) } }
     }
 }
 

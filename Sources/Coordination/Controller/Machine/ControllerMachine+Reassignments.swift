@@ -20,12 +20,10 @@ extension ControllerMachine {
         response.allowReplicationFactorChange = request.allowReplicationFactorChange
         var records: [MetadataRecord] = []
         var named: Set<TopicPartition> = []
-        response.responses = request.topics.map { asked in
-            var answer = Response.ReassignableTopicResponse()
+        response.responses = request.topics.messages { answer, asked in
             answer.name = asked.name
             let topic = image.topic(named: asked.name)
-            answer.partitions = asked.partitions.map { wanted in
-                var result = Response.ReassignablePartitionResponse()
+            answer.partitions = asked.partitions.messages { result, wanted in
                 (result.partitionIndex, result.errorMessage) = (wanted.partitionIndex, nil)
                 do throws(Refusal) {
                     let index = PartitionIndex(wanted.partitionIndex)
@@ -57,9 +55,7 @@ extension ControllerMachine {
                 } catch {
                     (result.errorCode, result.errorMessage) = (error.code.rawValue, error.message)
                 }
-                return result
             }
-            return answer
         }
         return Decision(response, records: records, isAtomic: false)
     }
@@ -142,13 +138,11 @@ extension ControllerMachine {
             answer.partitions = topic.partitions.filter { partition in
                 partition.isBeingReassigned
                     && wanted?.contains(partition.index.rawValue) ?? true
-            }.map { partition in
-                var ongoing = ListPartitionReassignmentsResponse.OngoingPartitionReassignment()
+            }.messages { ongoing, partition in
                 ongoing.partitionIndex = partition.index.rawValue
                 ongoing.replicas = partition.replicas.map(\.rawValue)
                 ongoing.addingReplicas = partition.addingReplicas.map(\.rawValue)
                 ongoing.removingReplicas = partition.removingReplicas.map(\.rawValue)
-                return ongoing
             }
             return answer.partitions.isEmpty ? nil : answer
         }

@@ -15,14 +15,7 @@ extension ControllerMachine {
             try settingChanges(request.resources[position].configs, of: resource)
         }
         var response = IncrementalAlterConfigsResponse()
-        response.responses = outcomes.map { key, refusal in
-            var result = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
-            result.resourceType = key.type
-            result.resourceName = key.name.text
-            result.errorCode = refusal?.code.rawValue ?? 0
-            result.errorMessage = refusal?.message
-            return result
-        }
+        response.responses = outcomes.map { .init($0.type, $0.name.text, $1) }
         return Decision(response, records: request.validateOnly ? [] : records)
     }
 
@@ -35,14 +28,7 @@ extension ControllerMachine {
             try replacements(request.resources[position].configs, of: resource)
         }
         var response = AlterConfigsResponse()
-        response.responses = outcomes.map { key, refusal in
-            var result = AlterConfigsResponse.AlterConfigsResourceResponse()
-            result.resourceType = key.type
-            result.resourceName = key.name.text
-            result.errorCode = refusal?.code.rawValue ?? 0
-            result.errorMessage = refusal?.message
-            return result
-        }
+        response.responses = outcomes.map { .init($0.type, $0.name.text, $1) }
         return Decision(response, records: request.validateOnly ? [] : records)
     }
 

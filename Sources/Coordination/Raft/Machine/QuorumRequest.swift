@@ -41,18 +41,6 @@ package enum QuorumRequest: Sendable {
         package var logEnd: Offset
         /// Asks whether an election would be won. Changes no vote.
         package var isPreVote: Bool
-
-        package init(
-            candidate: QuorumReplica, epoch: LeaderEpoch, voter: QuorumReplica?,
-            lastEpoch: LeaderEpoch, logEnd: Offset, isPreVote: Bool
-        ) {
-            self.candidate = candidate
-            self.epoch = epoch
-            self.voter = voter
-            self.lastEpoch = lastEpoch
-            self.logEnd = logEnd
-            self.isPreVote = isPreVote
-        }
     }
 
     /// A new leader makes itself known.
@@ -60,12 +48,6 @@ package enum QuorumRequest: Sendable {
         package var leader: QuorumPeer
         package var epoch: LeaderEpoch
         package var voter: QuorumReplica?
-
-        package init(leader: QuorumPeer, epoch: LeaderEpoch, voter: QuorumReplica?) {
-            self.leader = leader
-            self.epoch = epoch
-            self.voter = voter
-        }
     }
 
     /// A leader resigns.
@@ -74,12 +56,6 @@ package enum QuorumRequest: Sendable {
         package var epoch: LeaderEpoch
         /// Who should stand for election, the best first.
         package var successors: [QuorumReplica]
-
-        package init(leader: QuorumPeer, epoch: LeaderEpoch, successors: [QuorumReplica]) {
-            self.leader = leader
-            self.epoch = epoch
-            self.successors = successors
-        }
     }
 
     package struct Fetch: Sendable, Equatable {
@@ -94,18 +70,6 @@ package enum QuorumRequest: Sendable {
         /// The high watermark that the replica knows: `.none` for none. Nil where the request's
         /// version cannot say it.
         package var highWatermark: Offset?
-
-        package init(
-            replica: QuorumReplica?, epoch: LeaderEpoch, offset: Offset, lastEpoch: LeaderEpoch,
-            maxWaitMilliseconds: Int32, highWatermark: Offset?
-        ) {
-            self.replica = replica
-            self.epoch = epoch
-            self.offset = offset
-            self.lastEpoch = lastEpoch
-            self.maxWaitMilliseconds = maxWaitMilliseconds
-            self.highWatermark = highWatermark
-        }
     }
 
     package struct FetchSnapshot: Sendable {
@@ -115,17 +79,6 @@ package enum QuorumRequest: Sendable {
         /// The first byte wanted.
         package var position: Int64
         package var maxBytes: Int32
-
-        package init(
-            replica: QuorumReplica?, epoch: LeaderEpoch, snapshot: SnapshotID, position: Int64,
-            maxBytes: Int32
-        ) {
-            self.replica = replica
-            self.epoch = epoch
-            self.snapshot = snapshot
-            self.position = position
-            self.maxBytes = maxBytes
-        }
     }
 
     package struct AddVoter: Sendable {
@@ -147,30 +100,16 @@ package enum QuorumRequest: Sendable {
     package struct UpdateVoter: Sendable {
         package var voter: QuorumVoter
         package var epoch: LeaderEpoch
-
-        package init(voter: QuorumVoter, epoch: LeaderEpoch) {
-            self.voter = voter
-            self.epoch = epoch
-        }
     }
 }
 
 /// The answer to a `QuorumRequest`. All carry what the sender knows of the leader, refusals too.
 package struct QuorumAnswer: Sendable {
-    package var error: ErrorCode
+    package var error = ErrorCode.noError
     package var epoch: LeaderEpoch
     /// The leader of `epoch`, where it is known.
     package var leader: QuorumPeer?
-    package var result: Result
-
-    package init(
-        error: ErrorCode = .noError, epoch: LeaderEpoch, leader: QuorumPeer?, result: Result = .done
-    ) {
-        self.error = error
-        self.epoch = epoch
-        self.leader = leader
-        self.result = result
-    }
+    package var result = Result.done
 
     package enum Result: Sendable {
         /// There is nothing more to say, or the request was refused.
@@ -202,13 +141,6 @@ package struct SnapshotPiece: Sendable {
     package var size: Int64
     package var position: Int64
     package var content: Content
-
-    package init(id: SnapshotID, size: Int64, position: Int64, content: Content) {
-        self.id = id
-        self.size = size
-        self.position = position
-        self.content = content
-    }
 
     package enum Content: Sendable {
         /// Given by a machine: the driver reads so many bytes at most.

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
 
@@ -25,15 +26,13 @@ extension ClassicGroup {
         group.protocolType = protocolType ?? ""
         let isStable = if case .stable = phase { true } else { false }
         if isStable { group.protocolData = protocolName ?? "" }
-        group.members = members.inOrder.map { member in
-            var described = DescribeGroupsResponse.DescribedGroupMember()
+        group.members = members.inOrder.messages { described, member in
             described.memberId = member.id
             described.groupInstanceId = member.instanceID
             described.clientId = member.client.id
             described.clientHost = member.client.host
             described.memberAssignment = member.assignment
             if isStable { described.memberMetadata = member.metadata(for: protocolName) }
-            return described
         }
         return group
     }

@@ -123,12 +123,10 @@ extension ClassicGroup {
         response.leader = leader ?? ""
         response.memberId = member
         if leader?.exact == member.exact {
-            response.members = members.inOrder.map { other in
-                var entry = JoinGroupResponse.JoinGroupResponseMember()
+            response.members = members.inOrder.messages { entry, other in
                 entry.memberId = other.id
                 entry.groupInstanceId = other.instanceID
                 entry.metadata = other.metadata(for: protocolName)
-                return entry
             }
         }
         return response

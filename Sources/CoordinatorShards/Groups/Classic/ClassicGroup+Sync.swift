@@ -1,3 +1,4 @@
+internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
@@ -90,8 +91,7 @@ extension ClassicGroup {
         value.protocol = protocolName
         value.leader = leader
         value.currentStateTimestamp = phaseStart.rawValue
-        value.members = members.inOrder.map { member in
-            var entry = GroupMetadataValue.MemberMetadata()
+        value.members = members.inOrder.messages { entry, member in
             entry.memberId = member.id
             entry.groupInstanceId = member.instanceID
             entry.clientId = member.client.id
@@ -100,7 +100,6 @@ extension ClassicGroup {
             entry.sessionTimeout = member.sessionTimeout
             entry.subscription = member.metadata(for: protocolName)
             entry.assignment = assignments[member.id] ?? .empty
-            return entry
         }
         return .metadata(of: id, value)
     }

@@ -34,7 +34,6 @@ package struct AssignedPartitions: Hashable, Sendable {
     }
 
     package var isEmpty: Bool { topics.isEmpty }
-    package var count: Int { topics.reduce(0) { $0 + $1.partitions.count } }
 
     package subscript(topic: TopicID) -> [PartitionIndex] {
         position(of: topic).map { topics[$0].partitions } ?? []

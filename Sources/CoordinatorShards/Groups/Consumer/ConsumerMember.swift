@@ -4,16 +4,8 @@ package import ApusWireProtocol
 /// A member of a consumer group: what it says of itself, and where it stands.
 package struct ConsumerMember: Equatable, Sendable {
     package let id: String
-    var profile: ConsumerProfile
-    package var state: ConsumerMemberState
-
-    package init(
-        id: String, profile: ConsumerProfile = .unknown, state: ConsumerMemberState = .joining
-    ) {
-        self.id = id
-        self.profile = profile
-        self.state = state
-    }
+    var profile = ConsumerProfile.unknown
+    package var state = ConsumerMemberState.joining
 
     /// Whether it speaks the classic protocol, in a group that moves from one to the other.
     var isClassic: Bool { profile.classic != nil }

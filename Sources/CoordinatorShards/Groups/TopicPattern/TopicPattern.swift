@@ -38,7 +38,6 @@ package struct TopicPattern: Sendable {
         return found
     }
 
-    package func matches(_ name: String) -> Bool { filter([name]) { $0 }?.isEmpty == false }
 }
 
 /// Why a text is no pattern, in words for the one who wrote it.

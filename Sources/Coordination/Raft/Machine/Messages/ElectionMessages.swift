@@ -70,11 +70,9 @@ extension EndQuorumEpochRequest {
         partition.leaderId = request.leader.id.rawValue
         partition.leaderEpoch = request.epoch.rawValue
         partition.preferredSuccessors = request.successors.map(\.id.rawValue)
-        partition.preferredCandidates = request.successors.map { replica in
-            var result = ReplicaInfo()
+        partition.preferredCandidates = request.successors.messages { result, replica in
             result.candidateId = replica.id.rawValue
             result.candidateDirectoryId = replica.directoryID
-            return result
         }
         topics = [TopicData(partition)]
         leaderEndpoints = request.leader.endpoints.map(LeaderEndpoint.init)

@@ -22,11 +22,9 @@ extension FindClusterResponse {
             )
             known = cluster.founders
         }
-        voters = known.voters.map { voter in
-            var entry = Voter()
+        voters = known.voters.messages { entry, voter in
             (entry.voterId, entry.voterDirectoryId) = (voter.id.rawValue, voter.directoryID)
             entry.listeners = voter.endpoints.map(Listener.init)
-            return entry
         }
     }
 

@@ -5,32 +5,17 @@ package import ApusPrimitives
 package struct AssignmentProblem: Sendable {
     package struct Member: Sendable {
         package let id: String
-        package let instanceID: String?
+        package var instanceID: String?
         /// The existing topics that it subscribes to, ascending.
         package let topics: [TopicID]
         /// Its last target.
-        package let current: AssignedPartitions
-
-        package init(
-            id: String, instanceID: String? = nil, topics: [TopicID],
-            current: AssignedPartitions = .none
-        ) {
-            self.id = id
-            self.instanceID = instanceID
-            self.topics = topics
-            self.current = current
-        }
+        package var current = AssignedPartitions.none
     }
 
     /// Ascending by id.
     package let members: [Member]
     /// Has every topic that a member subscribes to.
     package let partitionCounts: [TopicID: Int32]
-
-    package init(members: [Member], partitionCounts: [TopicID: Int32]) {
-        self.members = members
-        self.partitionCounts = partitionCounts
-    }
 
     /// Whether all members subscribe to the same topics.
     var isHomogeneous: Bool {
