@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 internal import ApusSecurity
 
 /// Settings of listeners and connections.

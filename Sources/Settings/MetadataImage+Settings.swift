@@ -1,5 +1,4 @@
 package import ApusMetadata
-internal import ApusPrimitives
 
 extension MetadataImage {
     /// A broker's settings with those that were changed while it runs.

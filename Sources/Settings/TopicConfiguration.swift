@@ -1,5 +1,3 @@
-internal import ApusRecordFormat
-
 /// The settings that hold for one topic: its own, else the broker's, else the declared defaults.
 ///
 /// Milliseconds and bytes; a value, recreated when a setting of the topic or broker changes.

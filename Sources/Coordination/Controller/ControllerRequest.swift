@@ -1,5 +1,4 @@
 package import ApusMetadata
-internal import ApusNetworking
 package import ApusPrimitives
 package import ApusWireProtocol
 

@@ -1,5 +1,4 @@
 package import ApusMetadata
-internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 package import ApusWireProtocol

@@ -1,7 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
-internal import Synchronization
 
 /// Holds clients to their `controller_mutation_rate`: partitions made or deleted a second (KIP-599).
 ///

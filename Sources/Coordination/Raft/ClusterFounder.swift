@@ -1,7 +1,6 @@
 package import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
-internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// Carries out what a `FoundingMachine` asks for, until it has decided.

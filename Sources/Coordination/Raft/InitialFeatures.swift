@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// The levels of features with which a new cluster begins (KIP-778, KIP-1022).

@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 package import ApusWireProtocol
 
 /// A group, by the protocol that its members speak.

@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// Requests of the classic protocol that concern a consumer group.

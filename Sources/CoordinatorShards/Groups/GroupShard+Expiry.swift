@@ -1,6 +1,5 @@
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusWireProtocol
 
 /// From when on the retention of a group's offsets in a topic counts.
 enum RetentionStart {

@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// Coordinates the groups of one partition of `__consumer_offsets`. `CoordinatorShard` says how it

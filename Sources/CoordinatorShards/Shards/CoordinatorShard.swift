@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// A coordinator's state machine for one partition of the topic that it keeps: that of groups and

@@ -1,6 +1,5 @@
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusWireProtocol
 
 /// What time does to transactions: those that take too long are aborted, and ids that nobody uses
 /// are forgotten.

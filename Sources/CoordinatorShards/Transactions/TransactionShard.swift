@@ -1,6 +1,5 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// Coordinates the transactions of one partition of `__transaction_state`. `CoordinatorShard` says

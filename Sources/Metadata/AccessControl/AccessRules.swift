@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import ApusWireProtocol
 
 /// All access rules of a cluster, found by the resource that somebody wants and by who that is.
 ///

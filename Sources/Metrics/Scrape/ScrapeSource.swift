@@ -1,11 +1,9 @@
 internal import ApusCoordination
 internal import ApusCoordinatorShards
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusRequests
 internal import ApusSettings
-internal import LogCore
 
 /// Where a scrape of a broker finds what it shows, once the broker serves.
 ///

@@ -1,5 +1,4 @@
 package import ApusNetworking
-internal import ApusPrimitives
 
 /// Checks for lagging replicas at a steady interval (`replica.lag.time.max.ms`). It takes the lock of every
 /// partition that this broker leads, so it runs on a client loop and not on the control loop.

@@ -1,4 +1,3 @@
-internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 

@@ -1,4 +1,3 @@
-internal import ApusMetadata
 internal import ApusRecordFormat
 package import ApusSettings
 package import LogCore

@@ -1,4 +1,3 @@
-internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusSettings
 package import ApusWireProtocol

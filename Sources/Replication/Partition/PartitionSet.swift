@@ -1,5 +1,4 @@
 internal import ApusMetadata
-internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings

@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 package import ApusRecordFormat
 package import ApusWireProtocol
 package import LogCore

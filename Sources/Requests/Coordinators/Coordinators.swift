@@ -1,6 +1,5 @@
 internal import ApusCoordinatorShards
 package import ApusMetadata
-internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusReplication

@@ -4,7 +4,6 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Produce, versions 3 to 13, announced from 0.
 ///

@@ -3,8 +3,6 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 package import ApusWireProtocol
-internal import LogCore
-internal import Synchronization
 
 /// Fetch, versions 4 to 18.
 ///

@@ -1,7 +1,6 @@
 internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

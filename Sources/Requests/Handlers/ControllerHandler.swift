@@ -1,5 +1,4 @@
 internal import ApusCoordination
-internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// Requests of other nodes that the active controller decides, on the listeners for controllers. A

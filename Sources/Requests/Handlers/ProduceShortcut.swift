@@ -1,6 +1,5 @@
 internal import ApusNetworking
 internal import ApusPrimitives
-internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore

@@ -1,7 +1,6 @@
 internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPrimitives
 package import ApusWireProtocol
 
 /// Requests of other nodes that the quorum's machine answers, on the listeners for controllers.

@@ -1,8 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusReplication
 package import ApusWireProtocol
-internal import LogCore
 
 /// One topic of a request about a group's offsets, and of its answer.
 protocol TopicWithPartitions: Sendable {

@@ -1,7 +1,6 @@
 package import ApusNetworking
 package import ApusPrimitives
 package import ApusReplication
-internal import ApusWireProtocol
 
 /// Everything a broker counts while it runs. There is none unless somebody may ask for it.
 package final class BrokerMeters: Sendable {

@@ -1,5 +1,4 @@
 package import ApusCoordination
-internal import ApusNetworking
 package import ApusPrimitives
 package import ApusReplication
 package import ApusSettings

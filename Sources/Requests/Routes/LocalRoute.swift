@@ -1,4 +1,3 @@
-internal import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
 package import ApusWireProtocol

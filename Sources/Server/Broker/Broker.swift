@@ -6,8 +6,6 @@ package import ApusPrimitives
 internal import ApusReplication
 package import ApusRequests
 package import ApusSettings
-internal import ApusWireProtocol
-internal import LogCore
 
 /// A broker: it serves clients. Where the node has that role, the process is a controller, too.
 ///

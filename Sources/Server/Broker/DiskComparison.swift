@@ -1,5 +1,4 @@
 internal import ApusMetadata
-internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusReplication

@@ -3,11 +3,9 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
-internal import ApusRequests
 internal import ApusSecurity
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Makes a broker that starts known to the cluster: where its replicas lie, its listeners and log
 /// directories, that it is alive and able to lead.

@@ -1,4 +1,3 @@
-internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusSecurity
 package import ApusSettings

@@ -1,4 +1,3 @@
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
 internal import ApusSettings

@@ -1,4 +1,3 @@
-internal import ApusPrimitives
 public import LogCore
 
 /// A broker, a controller or both, running inside this program: alone or as one of a cluster.

@@ -2,7 +2,6 @@ internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusSettings
-internal import LogCore
 
 /// What the log directories of a node say of its cluster, before anything opens them.
 struct ClusterTraces {

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import ApusRequests
 internal import ApusSettings
 internal import Glibc
 internal import Synchronization

@@ -4,7 +4,6 @@ package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusSettings
-internal import ApusWireProtocol
 internal import LogCore
 
 /// `--recover-quorum`: makes a stopped controller the only voter, after most voters were lost for good.

@@ -1,5 +1,4 @@
 package import ApusMetadata
-internal import ApusPrimitives
 package import ApusWireProtocol
 
 /// Why a controller cannot take charge of a log.

@@ -1,5 +1,4 @@
 internal import ApusMetadata
-internal import ApusPrimitives
 
 extension MetadataImage {
     /// The directories that get no new replicas (KIP-1066), separated by commas; `*` for all.

@@ -1,5 +1,4 @@
 package import ApusMetadata
-internal import ApusPrimitives
 package import ApusRecordFormat
 
 /// What a node of the quorum is told at start.

@@ -1,6 +1,5 @@
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusWireProtocol
 
 /// What a member says of itself and of what it has, by whichever protocol.
 package struct ConsumerChange {

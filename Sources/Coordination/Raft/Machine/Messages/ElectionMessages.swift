@@ -1,6 +1,5 @@
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusWireProtocol
 
 // Vote, BeginQuorumEpoch and EndQuorumEpoch.

@@ -1,5 +1,3 @@
-internal import ApusPrimitives
-
 /// For members that do not all subscribe to the same topics.
 ///
 /// Who may read a topic limits how even it gets. The result is as even as possible: there is no
