@@ -1,8 +1,9 @@
 import ApusCoordination
-import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("Features change where every node can work with them") struct FeatureTests {
     private static let settings = ControllerSettings(supportedFeatures: [

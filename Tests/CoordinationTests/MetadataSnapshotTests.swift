@@ -1,8 +1,9 @@
-import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 /// A snapshot that a node of Kafka wrote.
 struct KafkaSnapshot {

@@ -1,8 +1,9 @@
 import ApusCoordination
-import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusMetadata
 
 @Suite("Replaying the log") struct ReplayTests {
     private func topic(_ name: String, _ id: UInt64) -> MetadataRecord {

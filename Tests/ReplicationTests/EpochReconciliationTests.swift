@@ -1,6 +1,7 @@
 import ApusPrimitives
-import ApusReplication
 import Testing
+
+@testable import ApusReplication
 
 @Suite("Where the logs of a leader and a follower part")
 struct EpochReconciliationTests {

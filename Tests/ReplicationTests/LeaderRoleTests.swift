@@ -1,6 +1,7 @@
 import ApusPrimitives
-import ApusReplication
 import Testing
+
+@testable import ApusReplication
 
 @Suite("The leader's role")
 struct LeaderRoleTests {

@@ -42,9 +42,7 @@ extension OffsetCommitRequest: GuardedRequest {
             }
             return answer
         }
-        if !mayHaveGroup {
-            return .refused(.with { $0.topics = answers })
-        }
+        if !mayHaveGroup { return .refused(.with { $0.topics = answers }) }
         return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
     }
 }

@@ -10,13 +10,13 @@ extension ProduceRequest: GuardedRequest {
                     "the client is not authorized to write with the transactional id '\(id)'")
             }
             let refusal = Refusal(.transactionalIdAuthorizationFailed, "Authorization failed.")
-            return .refused(.with { $0.responses = topicData.refused(refusal) })
+            return .refused(.with { $0.responses = topicData.answers(refusal) })
         }
         let refused = access.takeRefused(from: &topicData, .write) {
             access.topic($0.name, $0.topicId)
         }
         if refused.isEmpty { return .allowed }
-        let answers = refused.refused(Refusal(.topicAuthorizationFailed, "Authorization failed."))
+        let answers = refused.answers(Refusal(.topicAuthorizationFailed, "Authorization failed."))
         if acks == 0 {
             return .closed("the client is not authorized to write to \(refused[0].name)")
         }
@@ -27,7 +27,7 @@ extension ProduceRequest: GuardedRequest {
 
 extension [ProduceRequest.TopicProduceData] {
     /// The same error for each partition.
-    func refused(_ refusal: Refusal) -> [ProduceResponse.TopicProduceResponse] {
+    func answers(_ refusal: Refusal) -> [ProduceResponse.TopicProduceResponse] {
         messages { answer, topic in
             (answer.name, answer.topicId) = (topic.name, topic.topicId)
             answer.partitionResponses = topic.partitionData.messages { part, data in

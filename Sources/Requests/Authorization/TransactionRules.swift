@@ -76,10 +76,8 @@ extension TxnOffsetCommitRequest: GuardedRequest {
         let refused =
             whole == nil ? access.takeRefused(from: &topics, .read) { .topic($0.name) } : topics
         let code = whole ?? .topicAuthorizationFailed
-        let answers = refused.refused(code)
-        if whole != nil {
-            return .refused(.with { $0.topics = answers })
-        }
+        let answers = refused.answers(code)
+        if whole != nil { return .refused(.with { $0.topics = answers }) }
         return answers.isEmpty ? .allowed : .partly { $0.topics += answers }
     }
 }
@@ -118,7 +116,7 @@ extension ListTransactionsRequest: GuardedRequest {
 
 extension [TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic] {
     /// The same error for each partition.
-    func refused(_ code: ErrorCode) -> [TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic] {
+    func answers(_ code: ErrorCode) -> [TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic] {
         if isEmpty { return [] }
         return messages { answer, topic in
             answer.name = topic.name

@@ -42,7 +42,7 @@ struct ProduceHandler: RequestHandler {
     func handle(_ request: ProduceRequest, _ call: Call<ProduceResponse>) {
         guard request.acks >= -1, request.acks <= 1 else {
             let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
-            return call.answer(.with { $0.responses = request.topicData.refused(refusal) })
+            return call.answer(.with { $0.responses = request.topicData.answers(refusal) })
         }
         if namesPartitionTwice(request) {
             return call.close("a produce request that names a partition twice")

@@ -29,9 +29,7 @@ extension DeleteTopicsRequest: ForwardedRequest {
 
     package func refused(_ refusal: Refusal) -> DeleteTopicsResponse {
         // Below version 6 there are but names.
-        let named: [DeleteTopicState] = topicNames.messages { topic, name in
-            topic.name = name
-        }
+        let named: [DeleteTopicState] = topicNames.messages { $0.name = $1 }
         var response = DeleteTopicsResponse()
         response.responses = refusal.each(of: topics + named) { result, topic in
             (result.name, result.topicId) = (topic.name, topic.topicId)

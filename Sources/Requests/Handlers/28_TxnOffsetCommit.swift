@@ -95,7 +95,7 @@ extension TxnOffsetCommitResponse {
     /// One code for all partitions.
     fileprivate init(_ request: TxnOffsetCommitRequest, _ code: ErrorCode) {
         self.init()
-        topics = request.topics.refused(code)
+        topics = request.topics.answers(code)
     }
 
     fileprivate init(_ topics: [OffsetCommitResponse.OffsetCommitResponseTopic]) {

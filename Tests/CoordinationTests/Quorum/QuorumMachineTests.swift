@@ -1,9 +1,10 @@
-import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 /// One machine of three voters, and what it wants done.
 private struct Fixture {

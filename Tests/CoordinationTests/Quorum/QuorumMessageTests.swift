@@ -1,9 +1,10 @@
-import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordination
 
 /// A request to a controller of Kafka, and what it answered.
 private struct RecordedExchange: CustomTestStringConvertible {

@@ -1,8 +1,9 @@
-import ApusCoordinatorShards
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
+
+@testable import ApusCoordinatorShards
 
 @Suite(
     "The transactions' log that Kafka 3.9 wrote",
