@@ -140,6 +140,8 @@ extension Call<EnvelopeResponse> {
             into: &writer, apiKey: header.apiKey, apiVersion: header.apiVersion)
         response.encode(into: &writer, version: header.apiVersion)
         if writer.isOverfull { return .error(.unknownServerError) }
-        return .with { $0.responseData = writer.finish() }
+        var envelope = EnvelopeResponse()
+        envelope.responseData = writer.finish()
+        return envelope
     }
 }
