@@ -130,6 +130,29 @@ class Inputs(unittest.TestCase):
     def test_json_may_begin_with_a_byte_order_mark(self):
         self.assertEqual(self.produced("records-bom.jsonl", "--from-json"), "k1 4 paid\n")
 
+    def test_cpu_affinity_bounds_the_network_threads(self):
+        allowed = os.sched_getaffinity(0)
+        self.addCleanup(os.sched_setaffinity, 0, allowed)
+        os.sched_setaffinity(0, {min(allowed)})
+        node = self.launch("server-bom.properties")
+        self.ready(node)
+        names = [file.read_text() for file in Path(f"/proc/{node.pid}/task").glob("*/comm")]
+        self.assertEqual([name for name in names if name.startswith("network-")], ["network-0\n"])
+
+    def test_programs_read_the_jaas_file_in_kafka_opts(self):
+        login = 'a.PlainLoginModule required username="u" password="é"'
+        (self.folder / "jaas").write_text(
+            f'KafkaServer {{ {login} user_u="é"; }};\r\nKafkaClient {{ {login}; }};', "utf-16")
+        (self.folder / "server").write_text(
+            "listeners=SASL_PLAINTEXT://127.0.0.1:9092\nlog.dirs=data\nsasl.enabled.mechanisms=PLAIN")
+        (self.folder / "client").write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN")
+        variables = {"KAFKA_OPTS": "-Djava.security.auth.login.config=jaas"}
+        self.ready(self.launch("server", variables=variables))
+        result = subprocess.run(
+            [PROGRAMS / "apus", "topic", "list", "--command-config", "client"],
+            cwd=self.folder, env=variables, capture_output=True, timeout=DEADLINE, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)
+
     def test_container_takes_any_cluster_id(self):
         self.assertIn("cluster.id=my-cluster ", self.ready(self.container("image-cluster-id.env")))
 

@@ -163,6 +163,7 @@ struct KafkaSettingsTests {
         arguments: [
             ("ssl.protocol", "TLSv1.3", nil), ("sasl.kerberos.service.name", "k", nil),
             ("group.coordinator.cached.buffer.max.bytes", "524288", nil),
+            ("log.local.retention.ms", "5", nil), ("log.local.retention.bytes", "5", nil),
             ("listener.name.a.num.network.threads", "2", nil),
             ("listener.name.a.max.connection.creation.rate", "2", nil),
             ("listener.name.a.max.connections", "0", "nobody could connect"),

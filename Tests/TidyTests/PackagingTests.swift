@@ -1,0 +1,20 @@
+import Testing
+
+@Suite("The services and the image are confined")
+struct PackagingTests {
+    private func lines(_ name: String) throws -> [String] {
+        try #require(SourceTree.text("Packaging/" + name)).split(separator: "\n").map { String($0) }
+    }
+
+    @Test("a unit keeps its files private", arguments: ["apus.service", "apus-controller.service"])
+    func unit(name: String) throws {
+        let wanted = [
+            "UMask=0027", "StateDirectoryMode=0750", "CapabilityBoundingSet=", "PrivateDevices=yes",
+            "RestrictNamespaces=yes", "SystemCallFilter=@system-service",
+        ]
+        #expect(try Set(wanted).subtracting(lines(name)) == [])
+    }
+
+    @Test("the image's user is a number")
+    func user() throws { #expect(try lines("image/Dockerfile").contains("USER 1000")) }
+}
