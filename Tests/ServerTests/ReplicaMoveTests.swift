@@ -100,6 +100,25 @@ import Testing
         #expect(try client.offset("t", at: -2) == 3)
     }
 
+    @Test("a log whose first records were compacted away keeps its start offset")
+    func compactedRecords() throws {
+        try fixture.restart(with: [
+            "log.dirs=\(directories.joined(separator: ","))", "log.cleaner.backoff.ms=10",
+        ])
+        let client = try fixture.connect()
+        try client.createTopic(
+            "t", settings: [("cleanup.policy", "compact"), ("internal.segment.bytes", "400")])
+        for number in 0..<20 {
+            #expect(try client.produce("t", batch(["v\(number)"])).errorCode == 0)
+        }
+        try eventually { try !client.values("t", from: 0).contains("v0") }
+        let home = try #require(try homes(of: "t", client).first)
+        let other = try #require(directories.first { $0 != home })
+        #expect(try move("t", to: other, client) == .noError)
+        try eventually { fixture.log.all.contains { $0.contains("t-0 has moved") } }
+        #expect(try client.offset("t", at: -2) == 0)
+    }
+
     @Test("what cannot be moved says why")
     func refusals() throws {
         let client = try fixture.connect()

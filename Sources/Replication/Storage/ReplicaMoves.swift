@@ -242,8 +242,9 @@ package final class ReplicaMoves: Sendable {
             }
             let isFirst = exchange(&first, with: false)
             try Self.attempt { () throws(LogError) in
-                // The source may start later than at 0, with or without records.
-                let start = batch?.header.baseOffset ?? range.upperBound
+                // The source may start within its first batch, or before it after a compaction.
+                let start =
+                    batch.map { min($0.header.baseOffset, range.lowerBound) } ?? range.upperBound
                 if isFirst, start > .zero { try copy.truncateFully(startingAt: start) }
                 if let batch { try copy.appendAsFollower(batch.bytes) }
             }
