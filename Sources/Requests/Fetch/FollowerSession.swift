@@ -248,7 +248,9 @@ final class FollowerSession: PartitionWaiter, Sendable {
     /// Answers what is held, and waits with no partition any more. On the loop.
     func end() {
         finish()
-        for entry in state.entries.values { entry.partition?.unpark(self) }
+        for (_, entry) in state.entries.inRepeatableOrder(by: \.key) {
+            entry.partition?.unpark(self)
+        }
         (state.entries, state.places, state.open, state.held) = ([:], [:], [], nil)
     }
 }
