@@ -194,24 +194,27 @@ final class PassingTopic: @unchecked Sendable {
             }
             // A new leader does not know yet what the last one committed.
             if data.highWatermark < acknowledgedEnd { return later { $0.look() } }
-            check(data, expected)
-            later { $0.delete(id) }
+            if check(data, expected) { later { $0.delete(id) } } else { later { $0.look() } }
         }
     }
 
-    private func check(_ data: FetchResponse.PartitionData, _ expected: Set<RecordMark>) {
+    /// Returns false if the response ends early, as it may while the broker verifies what it read from disk.
+    private func check(_ data: FetchResponse.PartitionData, _ expected: Set<RecordMark>) -> Bool {
         let history = PartitionHistory(
             "\(Self.name) number \(number)", survivesPowerLoss: false, judge: scene.judge)
         let reading = RecordReading(
             name: Self.name, history: history, judge: scene.judge,
             highWatermark: data.highWatermark)
-        let found = Set(reading.marks(in: data.records, from: 0))
+        let marks = reading.marks(in: data.records, from: 0)
+        let found = Set(marks)
         if let foreign = found.first(where: { $0.producer != number }) {
             scene.judge.accuse("\(history.name) has \(foreign) of an earlier topic")
         }
+        if marks.count < acknowledgedEnd { return false }
         // Meanwhile a loss of power may have taken some.
         if let lost = expected.intersection(acknowledged).subtracting(found).first {
             scene.judge.accuse("\(history.name) lost \(lost)")
         }
+        return true
     }
 }
