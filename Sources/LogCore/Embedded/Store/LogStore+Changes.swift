@@ -91,7 +91,9 @@ extension LogStore {
                 state: .live, name: core.name, id: core.id, partitions: core.partitions.count,
                 settings: settings, cluster: catalog[core.name]?.cluster)
             try save(catalog)
+            let hadKeyIndex = core.settings.indexesKeys
             core.use(settings)
+            if hadKeyIndex, !settings.indexesKeys { core.removeKeyIndexes() }
         }
     }
 
@@ -114,6 +116,7 @@ extension LogStore {
     public func runHousekeeping() throws {
         try applyRetention()
         compactor.run()
+        maintainKeyIndexes()
         try withState { _ in }
     }
 

@@ -41,7 +41,7 @@ public enum LogStoreError: Error, Sendable, Hashable {
     /// `start` went by retention or `deleteRecords`.
     case offsetOutOfRange(requested: Int64, start: Int64, end: Int64)
     /// Somebody else appended first: the partition ends at `actual`, not at `expected`. Nothing was
-    /// appended.
+    /// appended. After an append with `ifUnchanged`, both are the `KeyVersion.endOffset` of its key.
     case unexpectedEndOffset(expected: Int64, actual: Int64)
     /// A batch with just this record has `size` bytes, and `TopicSettings.maximumBatchBytes` allows
     /// `limit`. Nothing was appended.
@@ -86,7 +86,8 @@ extension LogStoreError: CustomStringConvertible {
         case .offsetOutOfRange(let requested, let start, let end):
             "offset \(requested) is outside the partition, which goes from \(start) to \(end)"
         case .unexpectedEndOffset(let expected, let actual):
-            "the partition ends at \(actual), not at \(expected): another writer appended first"
+            "the partition or key ends at \(actual), not at \(expected): another writer appended "
+                + "first"
         case .recordTooLarge(let size, let limit):
             "a record needs a batch of \(size) bytes, but the limit is \(limit): raise the "
                 + "topic's maximumBatchBytes"

@@ -107,6 +107,12 @@ extension SettingText {
         .number("max.message.bytes", \.maximumBatchBytes),
         .choice("message.timestamp.type", \.timestamps),
         .choice("durability", \.durability),
+        SettingText("index.keys") {
+            $0.indexesKeys ? "true" : nil
+        } read: { text, settings in
+            settings.indexesKeys = text == "true"
+            return Bool(String(text)) != nil
+        },
     ]
 }
 

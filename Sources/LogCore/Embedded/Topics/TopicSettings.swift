@@ -93,6 +93,9 @@ public struct TopicSettings: Sendable, Hashable {
     public var timestamps: Timestamps = .ofRecord
     /// What an append promises that has no `durability` of its own.
     public var durability: Durability = .pageCache
+    /// Keeps an index on disk of where each key's records are, 32 bytes a record, so that
+    /// `Topic.history(forKey:)` reads only those. It can be turned on and off at any time.
+    public var indexesKeys = false
 
     /// The defaults: everything is kept, for ever.
     public init() {}
