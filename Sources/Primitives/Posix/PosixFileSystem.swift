@@ -109,6 +109,13 @@ public struct PosixFileSystem: FileSystem {
         }
     }
 
+    public func link(_ path: String, to target: String) throws(FileError) -> Bool {
+        if unsafe Glibc.link(path, target) == 0 { return true }
+        let error = FileError.last("link to \(target)", path)
+        if [EXDEV, EPERM, EMLINK, EOPNOTSUPP, ENOSYS].contains(error.code) { return false }
+        throw error
+    }
+
     public func setModified(_ path: String, to time: Timestamp) throws(FileError) {
         let moment = timespec(
             tv_sec: Int(time.rawValue / 1000), tv_nsec: Int(time.rawValue % 1000) * 1_000_000)

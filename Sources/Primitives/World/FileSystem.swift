@@ -135,6 +135,9 @@ public protocol FileSystem: Sendable {
     func attributes(_ path: String) throws(FileError) -> FileAttributes?
     /// Replaces what `target` named, in one step.
     func rename(_ path: String, to target: String) throws(FileError)
+    /// Gives the file a second name, which must not be in use. Returns false, and changes nothing, if
+    /// that is not possible, for example across file systems.
+    func link(_ path: String, to target: String) throws(FileError) -> Bool
     func remove(_ path: String) throws(FileError)
     /// Sets when the file counts as last changed.
     func setModified(_ path: String, to time: Timestamp) throws(FileError)
@@ -160,6 +163,9 @@ public protocol FileSystem: Sendable {
 extension FileSystem {
     /// For file systems that keep no such time.
     public func setModified(_ path: String, to time: Timestamp) throws(FileError) {}
+
+    /// For file systems without hard links.
+    public func link(_ path: String, to target: String) throws(FileError) -> Bool { false }
 
     /// Each file has to be synced by itself.
     public func volume(_: String) throws(FileError) -> (any Volume)? { nil }
