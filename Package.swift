@@ -41,7 +41,7 @@ let package = Package(
     products: [
         .library(name: "LogCore", targets: ["LogCore"]),
         .library(name: "ApusClient", targets: ["ApusClient"]),
-        .library(name: "ApusClientJSON", targets: ["ApusClientJSON"]),
+        .library(name: "ApusJSON", targets: ["ApusJSON"]),
         .library(name: "ApusServer", targets: ["ApusServer", "LogCore"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
@@ -51,6 +51,8 @@ let package = Package(
     ],
     targets: [
         .target(name: "CApusPlatform", path: "Sources/CPlatform"),
+        .target(name: "CApusTLS", path: "Sources/CTLS"),
+        .target(name: "CApusOldGlibc", path: "Sources/COldGlibc"),
         .systemLibrary(
             name: "CApusZstd", path: "Sources/CZstd", pkgConfig: "libzstd",
             providers: [.apt(["libzstd-dev"])]),
@@ -60,12 +62,14 @@ let package = Package(
 
         module("Primitives", ["CApusPlatform"]),
         module("RecordFormat", ["ApusPrimitives", "CApusZstd", "CApusLZ4"]),
+        module("Codecs", ["ApusPrimitives"]),
+        module("JSON", ["ApusCodecs"]),
         .target(
-            name: "LogCore", dependencies: ["ApusRecordFormat", "ApusPrimitives"],
+            name: "LogCore", dependencies: ["ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
-        module("Networking", ["ApusPrimitives", "CApusPlatform"]),
-        module("Security", ["ApusPrimitives", "CApusPlatform"]),
+        module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
+        module("Security", ["ApusPrimitives", "CApusTLS"]),
         module(
             "Console",
             [
@@ -95,18 +99,17 @@ let package = Package(
             "Client",
             [
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusPrimitives",
+                "ApusCodecs", "ApusPrimitives",
             ]),
-        module("ClientJSON", ["ApusClient"]),
 
-        executable("brokerd", ["ApusServer"]),
-        executable("controllerd", ["ApusServer"]),
+        executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
+        executable("controllerd", ["ApusServer", "CApusOldGlibc"]),
         executable("ApusWiregen", [], path: "Sources/wiregen"),
         executable(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives",
+                "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
             "ApusSimulate",
@@ -130,7 +133,7 @@ let package = Package(
         tests(
             "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
             exclude: ["Golden"]),
-        tests("LogCoreTests", ["LogCore", "ApusRecordFormat", "ApusPrimitives"]),
+        tests("LogCoreTests", ["LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests(
@@ -170,7 +173,7 @@ let package = Package(
         tests(
             "ClientTests",
             [
-                "ApusBrokerHarness", "ApusClient", "ApusClientJSON", "ApusWireProtocol",
+                "ApusBrokerHarness", "ApusClient", "ApusJSON", "ApusWireProtocol",
                 "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
             ]
         ),

@@ -17,7 +17,7 @@ let package = Package(
             name: "Invoicing",
             dependencies: [
                 .product(name: "ApusClient", package: "apus"),
-                .product(name: "ApusClientJSON", package: "apus"),
+                .product(name: "ApusJSON", package: "apus"),
             ]),
         .executableTarget(
             name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),

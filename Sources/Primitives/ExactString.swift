@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// Text that is compared, hashed and sorted by its UTF-8 bytes, as names are in Kafka.
 ///
 /// `String` treats canonically equivalent Unicode as equal: "é" as one scalar or as two, the Kelvin
@@ -45,7 +43,7 @@ public struct ExactString: Sendable, Hashable, Comparable, ExpressibleByStringLi
                 let shared = min(left.count, right.count)
                 guard shared > 0, let first = left.baseAddress, let second = right.baseAddress
                 else { return left.count - right.count }
-                let order = unsafe memcmp(first, second, shared)
+                let order = unsafe PosixBytes.compare(first, second, count: shared)
                 return order == 0 ? left.count - right.count : Int(order)
             }
         }

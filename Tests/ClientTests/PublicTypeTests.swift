@@ -1,4 +1,4 @@
-import ApusClientJSON
+import ApusJSON
 import ApusPrimitives
 import Testing
 

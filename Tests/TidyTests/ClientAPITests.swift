@@ -2,7 +2,9 @@ import Testing
 
 @Suite("The client's public API keeps its rules")
 struct ClientAPITests {
-    private let client = SourceTree.shipped.filter { ["Client", "ClientJSON"].contains($0.module) }
+    private let client = SourceTree.shipped.filter {
+        ["Client", "Codecs", "JSON"].contains($0.module)
+    }
 
     /// The names of the public types that are not nested in another.
     private func typeNames(in files: [SourceFile]) -> Set<String> {

@@ -1,5 +1,5 @@
 import ApusClient
-import ApusClientJSON
+import ApusJSON
 
 struct Order: Codable, Sendable {
     let id: String

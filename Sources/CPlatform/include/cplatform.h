@@ -3,7 +3,16 @@
 #ifndef APUS_CPLATFORM_H
 #define APUS_CPLATFORM_H
 
-#include "cplatform_tls.h"
+#ifdef __linux__
+#include <features.h>
+#endif
+
+// Every module is built on this header, so a build for another system stops here. Durability and locking
+// rely on what Linux's calls promise: on macOS, for one, fsync does not reach the disk.
+#if !defined(__linux__) || !defined(__GLIBC__)
+#error "Apus builds only on Linux with glibc. On another system, build and run it in a Linux container."
+#else
+
 #include <stdint.h>
 #include <stddef.h>
 #include <sys/epoll.h>
@@ -69,4 +78,5 @@ const char *apus_program_path(void);
 /// Whether this process ignores the signal.
 int apus_is_ignored(int number);
 
+#endif
 #endif

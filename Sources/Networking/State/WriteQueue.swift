@@ -1,6 +1,4 @@
 package import ApusPrimitives
-internal import CApusPlatform
-internal import Glibc
 
 /// What waits to be sent on a connection, in order. Holds no memory of its own when empty and few
 /// items otherwise.
@@ -47,7 +45,7 @@ package struct WriteQueue {
     /// Describes as much of the front as one system call takes; nil when the queue is empty.
     ///
     /// The addresses put into `vectors` stay valid until the queue is changed.
-    func front(into vectors: UnsafeMutableBufferPointer<iovec>) -> Front? {
+    func front(into vectors: UnsafeMutableBufferPointer<WriteVector>) -> Front? {
         if items.isEmpty { return nil }
         var filled = 0
         for index in 0..<items.count {
@@ -63,10 +61,7 @@ package struct WriteQueue {
                 if filled == vectors.count { return .memory(vectors: filled, more: false) }
                 unsafe vectors[filled] = unsafe bytes.withUnsafeBytes { memory in
                     // Valid beyond this closure: the item holds the storage.
-                    unsafe iovec(
-                        iov_base: UnsafeMutableRawPointer(
-                            mutating: memory.baseAddress.map { unsafe $0 + skip }),
-                        iov_len: memory.count - skip)
+                    unsafe WriteVector(memory, skipping: skip)
                 }
                 filled += 1
             }

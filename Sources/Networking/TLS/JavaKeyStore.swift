@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import CApusPlatform
+internal import CApusTLS
 
 /// A JKS file, Kafka's default kind of store, which OpenSSL cannot read. OpenSSL must be loaded.
 ///

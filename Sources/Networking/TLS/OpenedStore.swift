@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-internal import CApusPlatform
+internal import CApusTLS
 
 /// The keys and certificates of a store, as OpenSSL holds them. OpenSSL must be loaded.
 ///

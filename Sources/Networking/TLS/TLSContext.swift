@@ -1,4 +1,4 @@
-internal import CApusPlatform
+internal import CApusTLS
 internal import Synchronization
 
 /// What TLS sessions have in common: keys, certificates and rules. Callable from any thread.

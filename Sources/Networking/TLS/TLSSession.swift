@@ -1,5 +1,4 @@
-internal import CApusPlatform
-internal import Glibc
+internal import CApusTLS
 
 /// TLS on one connection. Used by its loop alone.
 ///
@@ -63,17 +62,16 @@ internal import Glibc
     }
 
     /// Sends from the first of `vectors`; short ones leave in one record, with what follows them.
-    func send(_ vectors: UnsafeMutableBufferPointer<iovec>, count: Int) -> Outcome {
+    func send(_ vectors: UnsafeMutableBufferPointer<WriteVector>, count: Int) -> Outcome {
         writingAwaitsReading = false
-        let first = unsafe vectors[0]
+        let first = unsafe vectors[0].memory
         let result: Int
-        if unsafe count == 1 || first.iov_len >= Self.recordBytes {
-            result = unsafe apus_tls_write(handle, first.iov_base, first.iov_len)
+        if count == 1 || first.count >= Self.recordBytes {
+            result = unsafe apus_tls_write(handle, first.baseAddress, first.count)
         } else {
             gathered.removeAll(keepingCapacity: true)
             for index in 0..<count where gathered.count < Self.recordBytes {
-                let part = unsafe UnsafeRawBufferPointer(
-                    start: vectors[index].iov_base, count: vectors[index].iov_len)
+                let part = unsafe vectors[index].memory
                 unsafe gathered += part.prefix(Self.recordBytes - gathered.count)
             }
             result = unsafe gathered.withUnsafeBytes { bytes in

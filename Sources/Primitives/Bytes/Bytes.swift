@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// Raw memory with reference counting and nothing else: no element type, no growth, no zeroing.
 ///
 /// `@unchecked Sendable`: the address and the capacity never change, and the memory is written only
@@ -132,8 +130,9 @@ extension Bytes: Equatable {
     public static func == (left: Bytes, right: Bytes) -> Bool {
         guard left.count == right.count else { return false }
         defer { withExtendedLifetime((left, right)) {} }
-        return unsafe memcmp(
-            left.storage.base + left.offset, right.storage.base + right.offset, left.count) == 0
+        return unsafe PosixBytes.compare(
+            left.storage.base + left.offset, right.storage.base + right.offset, count: left.count)
+            == 0
     }
 }
 

@@ -1,18 +1,15 @@
-internal import CApusPlatform
-internal import Glibc
-
 /// CRC-32C (Castagnoli), the checksum of a record batch.
 ///
 /// Runs on the processor's instructions where it has them, else on tables; both give the same sum.
 public enum CRC32C {
-    private static let hardware = apus_crc32c_is_available() != 0
+    private static let hardware = PosixBytes.hasCRC32C
 
     /// The checksum of `bytes`, or of what came before with sum `previous` followed by `bytes`.
     public static func checksum(_ bytes: UnsafeRawBufferPointer, continuing previous: UInt32 = 0)
         -> UInt32
     {
         if hardware, let base = bytes.baseAddress {
-            return unsafe apus_crc32c_hardware(previous, base, bytes.count)
+            return unsafe PosixBytes.crc32c(base, count: bytes.count, continuing: previous)
         }
         return unsafe portable(bytes, continuing: previous)
     }

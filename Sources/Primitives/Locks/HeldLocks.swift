@@ -1,4 +1,3 @@
-internal import Glibc
 internal import Synchronization
 
 /// One call of `Guarded.withLock`.
@@ -33,25 +32,10 @@ public final class HeldLocks {
     /// Checks every lock that is created from now on, also in a release build.
     public static func startChecking() { checksNewLocks.store(true, ordering: .relaxed) }
 
-    /// Each thread's value is a retained `HeldLocks`, which is released when the thread ends.
-    private static let key: pthread_key_t = {
-        var key = pthread_key_t()
-        let code = unsafe pthread_key_create(&key) { value in
-            if let value = unsafe value { unsafe Unmanaged<HeldLocks>.fromOpaque(value).release() }
-        }
-        precondition(code == 0, "no thread-local storage is left")
-        return key
-    }()
+    private static let ofThread = ThreadLocal<HeldLocks>()
 
     /// Those of the calling thread.
-    public static var current: HeldLocks {
-        if let value = unsafe pthread_getspecific(key) {
-            return unsafe Unmanaged<HeldLocks>.fromOpaque(value).takeUnretainedValue()
-        }
-        let held = HeldLocks()
-        unsafe pthread_setspecific(key, Unmanaged.passRetained(held).toOpaque())
-        return held
-    }
+    public static var current: HeldLocks { ofThread.value { HeldLocks() } }
 
     /// For tests that play a second thread in the middle of a call: the caller's locks do not count in `body`.
     public static func asAnotherThread<Result, Failure: Error>(

@@ -9,6 +9,9 @@ extension FileError {
 
     /// The code of a full disk.
     package static var noSpace: CInt { ENOSPC }
+    static var missing: CInt { ENOENT }
+    static var exists: CInt { EEXIST }
+    static var notEmpty: CInt { ENOTEMPTY }
     public var isNoSpace: Bool { code == ENOSPC || code == EDQUOT }
     public var isMissing: Bool { code == ENOENT }
     /// The file is there, and its content cannot be had: the device does not read it, or its size

@@ -1,4 +1,4 @@
-internal import CApusPlatform
+internal import CApusTLS
 
 /// An RSA or elliptic-curve key, held by OpenSSL.
 ///

@@ -1,23 +1,21 @@
-internal import ApusPrimitives
-
 /// The bytes of a file as a value, in pages, so that a copy costs nothing and a change to one of two
 /// copies costs a page.
-struct FileContent: Sendable, Equatable {
+package struct FileContent: Sendable, Equatable {
     private static let pageSize = 4096
     private static let zeroPage = [UInt8](repeating: 0, count: pageSize)
 
     /// All of `pageSize` bytes but the last, which ends with the file.
     private var pages: [[UInt8]] = []
-    private(set) var size = 0
+    package private(set) var size = 0
 
-    init() {}
+    package init() {}
 
-    init(_ bytes: [UInt8]) { write(Bytes(bytes), at: 0) }
+    package init(_ bytes: [UInt8]) { write(Bytes(bytes), at: 0) }
 
-    var array: [UInt8] { pages.flatMap { $0 } }
+    package var array: [UInt8] { pages.flatMap { $0 } }
 
     /// Fills `buffer` from `position` on and returns how many bytes there were.
-    func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) -> Int {
+    package func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) -> Int {
         let count = min(buffer.count, max(size - position, 0))
         var done = 0
         while done < count {
@@ -32,7 +30,7 @@ struct FileContent: Sendable, Equatable {
     }
 
     /// Puts `bytes` at `position`; a gap before it is filled with zeros.
-    mutating func write(_ bytes: Bytes, at position: Int) {
+    package mutating func write(_ bytes: Bytes, at position: Int) {
         if bytes.isEmpty { return }
         if position + bytes.count > size { resize(to: position + bytes.count) }
         var done = 0
@@ -51,7 +49,7 @@ struct FileContent: Sendable, Equatable {
     }
 
     /// Cuts the file, or makes it longer with zeros.
-    mutating func resize(to newSize: Int) {
+    package mutating func resize(to newSize: Int) {
         let count = (newSize + Self.pageSize - 1) / Self.pageSize
         if pages.count > count { pages.removeLast(pages.count - count) }
         if let last = pages.indices.last {
@@ -72,7 +70,7 @@ struct FileContent: Sendable, Equatable {
     }
 
     /// Turns one bit of the byte at `position`, which is inside the file.
-    mutating func flip(bit: Int, at position: Int) {
+    package mutating func flip(bit: Int, at position: Int) {
         pages[position / Self.pageSize][position % Self.pageSize] ^= 1 << UInt8(bit & 7)
     }
 }

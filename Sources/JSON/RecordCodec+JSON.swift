@@ -1,4 +1,4 @@
-public import ApusClient
+public import ApusCodecs
 public import Foundation
 
 extension RecordCodec where Value: Codable & SendableMetatype {
@@ -20,7 +20,7 @@ extension RecordCodec where Value: Codable & SendableMetatype {
         return Self(
             encodeNullable: { value in
                 let data = try encoder.encode(value)
-                return data == null ? nil : KafkaBytes(data)
+                return data == null ? nil : Array(data)
             },
             decodeNullable: { try decoder.decode(Value.self, from: $0.map { Data($0) } ?? null) })
     }

@@ -1,0 +1,142 @@
+package import ApusPrimitives
+
+/// Turns keys or values into bytes and back, for a `LogStore` and for the client alike. The integer
+/// codecs match Java's serializers.
+///
+///     let amounts = RecordCodec<Amount>(
+///         encode: { Array("\($0.cents)".utf8) }, decode: { try Amount(parsing: $0) })
+///
+/// Null is an error unless the type is optional: see `optional(_:)`.
+@safe public struct RecordCodec<Value>: Sendable {
+    /// Gets the encoded bytes, or nil for null. They are valid during the call only.
+    package typealias Borrower = (UnsafeRawBufferPointer?) throws -> Void
+
+    /// Lends the encoded bytes to a closure, exactly once. The built-in codecs allocate nothing.
+    /// Throws a `CodecError`, or what the closure throws.
+    package let write: @Sendable (Value, Borrower) throws -> Void
+    /// The value of some bytes, or of null. Throws a `CodecError`.
+    package let read: @Sendable (Bytes?) throws -> Value
+
+    package init(
+        write: @escaping @Sendable (Value, Borrower) throws -> Void,
+        read: @escaping @Sendable (Bytes?) throws -> Value
+    ) {
+        unsafe self.write = write
+        self.read = read
+    }
+
+    /// A codec of your own. What the closures throw becomes the `cause` of the error that you get.
+    public init(
+        encode: @escaping @Sendable (Value) throws -> [UInt8],
+        decode: @escaping @Sendable ([UInt8]) throws -> Value
+    ) {
+        self.init(
+            encodeNullable: encode,
+            decodeNullable: { bytes in
+                guard let bytes else { throw UnexpectedNull() }
+                return try decode(bytes)
+            })
+    }
+
+    /// A codec of your own that decides itself what null means. nil stands for null.
+    public init(
+        encodeNullable encode: @escaping @Sendable (Value) throws -> [UInt8]?,
+        decodeNullable decode: @escaping @Sendable ([UInt8]?) throws -> Value
+    ) {
+        unsafe self.init(
+            write: { value, borrow in
+                let encoded: [UInt8]?
+                do { encoded = try encode(value) } catch {
+                    throw CodecError("cannot encode: \(error)", cause: error)
+                }
+                guard let encoded else { return try borrow(nil) }
+                try unsafe encoded.withUnsafeBytes { try unsafe borrow($0) }
+            },
+            read: { encoded in
+                let array = unsafe encoded?.withUnsafeBytes { unsafe Array($0) }
+                do { return try decode(array) } catch { throw undecodable(error) }
+            })
+    }
+
+    /// Like `codec`, with nil for null: a record without a key, or a tombstone.
+    public static func optional<Wrapped>(_ codec: RecordCodec<Wrapped>) -> Self
+    where Value == Wrapped? {
+        unsafe Self(
+            write: { value, borrow in
+                guard let value else { return try borrow(nil) }
+                try unsafe codec.write(value, borrow)
+            },
+            read: { try $0.map(codec.read) })
+    }
+
+    /// A copy of the encoded bytes, or nil for null. Throws a `CodecError`.
+    package func encoded(_ value: Value) throws -> Bytes? {
+        var encoded: Bytes?
+        try unsafe write(value) { encoded = unsafe $0.map { unsafe Bytes(copying: $0) } }
+        return encoded
+    }
+
+    /// The codec of a type that wraps `Bytes`. Decoding copies nothing.
+    package static func wrapping(
+        _ wrap: @escaping @Sendable (Bytes) -> Value, _ unwrap: @escaping @Sendable (Value) -> Bytes
+    ) -> Self {
+        unsafe Self(
+            write: { value, borrow in
+                try unsafe unwrap(value).withUnsafeBytes { try unsafe borrow($0) }
+            },
+            read: { wrap(try required($0)) })
+    }
+}
+
+private struct UnexpectedNull: Error, CustomStringConvertible {
+    let description = "the bytes are null; use an optional type"
+}
+
+private func undecodable(_ error: any Error) -> CodecError {
+    CodecError("cannot decode: \(error)", cause: error)
+}
+
+private func required(_ bytes: Bytes?) throws -> Bytes {
+    guard let bytes else { throw undecodable(UnexpectedNull()) }
+    return bytes
+}
+
+extension RecordCodec<String> {
+    /// Text as UTF-8. Invalid UTF-8 is an error.
+    public static var utf8: Self {
+        unsafe Self(
+            write: { text, borrow in
+                var text = text
+                try text.withUTF8 { try unsafe borrow(UnsafeRawBufferPointer($0)) }
+            },
+            read: { bytes in
+                guard let text = try required(bytes).text else {
+                    throw CodecError("cannot decode: the bytes are not UTF-8")
+                }
+                return text
+            })
+    }
+}
+
+extension RecordCodec<String?> {
+    /// Text as UTF-8, with nil for null.
+    public static var utf8: Self { .optional(.utf8) }
+}
+
+extension RecordCodec where Value: FixedWidthInteger & SendableMetatype {
+    /// An integer in big-endian order: Java's `Short`, `Integer` and `Long` are `Int16`, `Int32`
+    /// and `Int64`.
+    public static var integer: Self {
+        unsafe Self(
+            write: { number, borrow in
+                try unsafe withUnsafeBytes(of: number.bigEndian) { try unsafe borrow($0) }
+            },
+            read: { encoded in
+                let (bytes, size) = (try required(encoded), MemoryLayout<Value>.size)
+                guard bytes.count == size else {
+                    throw CodecError("cannot decode \(bytes.count) bytes as an integer of \(size)")
+                }
+                return bytes.load(at: 0, as: Value.self)
+            })
+    }
+}

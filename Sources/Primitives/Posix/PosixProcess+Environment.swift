@@ -1,0 +1,38 @@
+internal import Glibc
+
+extension PosixProcess {
+    /// The environment variables. Call it before there are other threads.
+    package static func variables() -> [String: String] {
+        var variables: [String: String] = [:]
+        // Safe: the list ends with a null pointer, and the process has no other thread yet.
+        var place = unsafe environ
+        while let entry = unsafe place.pointee {
+            let text = unsafe String(cString: entry).utf8
+            let name = text.prefix { $0 != UInt8(ascii: "=") }
+            variables[String(decoding: name, as: UTF8.self)] = String(
+                decoding: text.dropFirst(name.count + 1), as: UTF8.self)
+            unsafe place += 1
+        }
+        return variables
+    }
+
+    /// Overwrites an argument of the command line with zeros, except for its first `kept` bytes.
+    /// `CommandLine.arguments` is a copy, and does not change.
+    package static func eraseArgument(_ index: Int, keeping kept: Int) {
+        // Safe: it writes within the argument's own bytes.
+        guard let text = unsafe CommandLine.unsafeArgv[index] else { return }
+        let count = unsafe strlen(text) - kept
+        if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
+    }
+
+    /// Whether the file or directory exists, and this process may not read and write it.
+    package static func isDenied(_ path: String) -> Bool {
+        unsafe access(path, R_OK | W_OK) != 0 && errno == EACCES
+    }
+
+    /// The effective user and group, as `chown` takes them.
+    package static var userAndGroup: String { "\(geteuid()):\(getegid())" }
+
+    /// Ends the process without running exit handlers, which other threads could trip over.
+    package static func exitImmediately(_ code: Int32) -> Never { _exit(code) }
+}
