@@ -97,6 +97,7 @@ package final class LogDirectory: Sendable {
         let found = try FoundLog.list(context)
         var report = RecoveryReport(wasCleanStop: isClean)
         report.logCount = found.count
+        report.isNew = !hadOwner && found.isEmpty
         if isClean { report.brokerEpoch = brokerEpoch(in: marker, files) }
         var logs: [TopicPartition: Log] = [:]
         logs.reserveCapacity(found.count)

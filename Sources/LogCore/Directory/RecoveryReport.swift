@@ -50,6 +50,8 @@ package struct RecoveryReport: Sendable {
 
     /// The last owner of the directory had stopped cleanly: nothing was scanned.
     package internal(set) var wasCleanStop: Bool
+    /// The directory had no owner before, and has no log.
+    var isNew = false
     /// The life of the broker that stopped cleanly, as the marker says (KIP-966).
     package internal(set) var brokerEpoch = BrokerEpoch.none
     package internal(set) var logCount = 0

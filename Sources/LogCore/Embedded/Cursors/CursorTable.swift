@@ -64,12 +64,28 @@ final class CursorTable: Sendable {
     /// What `log` says, by its records that count.
     static func positions(in log: PartitionCore) throws(LogStoreError) -> [Key: Int64] {
         var positions: [Key: Int64] = [:]
-        var puller = RecordPuller([log], from: .position(.earliest), stopsAtEnd: true)
+        try forEachChange(in: log, from: .earliest) { key, offset, _ in
+            positions[key] = offset
+            return positions.count
+        }
+        return positions
+    }
+
+    /// Calls `apply` with each change that counts: the position, its offset or nil, and when it changed.
+    /// `apply` returns how many positions it holds, which must stay within `limit`.
+    static func forEachChange(
+        in log: PartitionCore, from start: ReadPosition, _ apply: (Key, Int64?, Timestamp) -> Int
+    ) throws(LogStoreError) {
+        var puller = RecordPuller([log], from: .position(start), stopsAtEnd: true)
         while true {
             let records = try puller.pull()
-            if records.isEmpty { return positions }
-            replay(records, into: &positions)
-            guard positions.count <= limit else { throw .tooManyCursors(limit: limit) }
+            if records.isEmpty { return }
+            var count = 0
+            for record in records {
+                guard let (key, offset) = change(in: record) else { continue }
+                count = apply(key, offset, Timestamp(record.timestamp))
+            }
+            guard count <= limit else { throw .tooManyCursors(limit: limit) }
         }
     }
 
@@ -79,21 +95,29 @@ final class CursorTable: Sendable {
     ) throws(LogStoreError) -> [Key: Int64] {
         var positions: [Key: Int64] = [:]
         let decision = try log.read(from: start, maxBytes: .max, isCommitted: false)
-        replay(decision.records, into: &positions)
+        for (key, offset) in decision.records.compactMap(change(in:)) { positions[key] = offset }
         return positions
     }
 
-    private static func replay(_ records: [LogRecord], into positions: inout [Key: Int64]) {
-        for record in records {
-            // What is not ours to understand was not written by us.
-            guard let key = record.key?.string.flatMap(Key.init(text:)) else { continue }
-            positions[key] = record.value?.string.flatMap { Int64($0) }
-        }
+    /// nil for a record that no store has written.
+    private static func change(in record: LogRecord) -> (Key, Int64?)? {
+        guard let key = record.key?.string.flatMap(Key.init(text:)) else { return nil }
+        return (key, record.value?.string.flatMap { Int64($0) })
     }
 
     // MARK: Using
 
     func position(_ key: Key) -> Int64? { state.withLock { $0.positions[key] } }
+
+    /// Runs `body` while no position changes.
+    func withPositions(_ body: ([Key: Int64]) -> Void) { state.withLock { body($0.positions) } }
+
+    /// All positions. They are on disk when this returns.
+    func durablePositions() throws(LogStoreError) -> [Key: Int64] {
+        let (positions, log) = state.withLock { ($0.positions, $0.log) }
+        if let log { try log.synchronize(upTo: try log.endOffset) }
+        return positions
+    }
 
     var cursorNames: [String] {
         state.withLock { Set($0.positions.keys.filter { !$0.isEnd }.map(\.cursor)) }.sorted()

@@ -30,6 +30,8 @@ struct RecordPuller: Sendable {
     /// Why nothing can be read.
     private let failure: LogStoreError?
     private var turn = 0
+    /// Set if a whole topic is read, which may get more partitions.
+    private var topic: TopicCore?
 
     /// - Parameters:
     ///   - stopsAtEnd: nothing after the end that the first pull finds is read.
@@ -46,6 +48,25 @@ struct RecordPuller: Sendable {
         if case .position(.latest) = start, let ends = try? PartitionCore.stableEnds(partitions) {
             for index in places.indices { places[index].next = ends[index] }
         }
+    }
+
+    /// Reads all partitions of `topic`, also those that are added later.
+    init(_ topic: TopicCore, from start: Start, stopsAtEnd: Bool) {
+        self.init(topic.present, from: start, stopsAtEnd: stopsAtEnd, failure: topic.firstMissing)
+        self.topic = topic
+    }
+
+    /// Takes in the partitions that the topic has gained. Returns whether there were any.
+    @discardableResult private mutating func includeAddedPartitions() -> Bool {
+        guard let topic, topic.partitionCount > places.count else { return false }
+        // All of their records are newer than a position that was taken without them.
+        let first: Int64? =
+            switch start {
+            case nil, .position(.latest), .position(.offset): 0
+            default: nil
+            }
+        places += topic.present.dropFirst(places.count).map { Place(partition: $0, next: first) }
+        return true
     }
 
     /// The next records; none when all have been read for now.
@@ -87,9 +108,14 @@ struct RecordPuller: Sendable {
     }
 
     private mutating func resolveStart() throws(LogStoreError) {
+        if !stopsAtEnd { includeAddedPartitions() }
         guard let start else { return }
         if stopsAtEnd {
-            let ends = try PartitionCore.stableEnds(partitions)
+            var ends: [Int64]
+            // Again with new partitions, which may hold a part of a transaction.
+            repeat {
+                ends = try PartitionCore.stableEnds(partitions)
+            } while includeAddedPartitions()
             for index in places.indices { places[index].bound = ends[index] }
         }
         for index in places.indices {
@@ -113,6 +139,7 @@ struct RecordPuller: Sendable {
     }
 
     var partitions: [PartitionCore] { places.map(\.partition) }
+    var partitionCount: Int { places.count }
     var isEndless: Bool { !stopsAtEnd }
     /// Nobody is left who could append: what a pull finds now is all there will be.
     var isSealed: Bool { places.allSatisfy(\.partition.isSealed) }

@@ -87,7 +87,7 @@ extension RecordStream {
             private let disk: DiskQueue
             private let positions: StreamPositions?
             /// nil where the sequence ends at the present end.
-            private let subscription: Subscription?
+            private var subscription: Subscription?
             private var isOver = false
 
             init(puller: RecordPuller, disk: DiskQueue, positions: StreamPositions?) {
@@ -109,7 +109,13 @@ extension RecordStream {
                         return chunk
                     }
                     if isLast { isOver = true }
-                    if !isOver { await subscription?.signal.wait() }
+                    if isOver { break }
+                    if subscription?.partitions.count == puller.partitionCount {
+                        await subscription?.signal.wait()
+                    } else {
+                        // Partitions were added. Pull again, for appends that did not wake us.
+                        subscription = Subscription(puller.partitions)
+                    }
                 }
                 return nil
             }
@@ -146,7 +152,7 @@ extension RecordStream {
     /// An iterator's place among the followers of its partitions, for as long as it lives.
     private final class Subscription: Sendable {
         let signal = FollowSignal()
-        private let partitions: [PartitionCore]
+        let partitions: [PartitionCore]
 
         init(_ partitions: [PartitionCore]) {
             self.partitions = partitions

@@ -54,7 +54,7 @@ extension LogStore {
             return (core, state.catalog)
         }
         let line = TopicCatalog.Line(
-            state: .deleting, name: name, id: core.id, partitions: core.partitions.count,
+            state: .deleting, name: name, id: core.id, partitions: core.partitionCount,
             settings: core.settings)
         catalog[name] = line
         try save(catalog)
@@ -88,8 +88,9 @@ extension LogStore {
                 return state.catalog
             }
             catalog[core.name] = TopicCatalog.Line(
-                state: .live, name: core.name, id: core.id, partitions: core.partitions.count,
-                settings: settings, cluster: catalog[core.name]?.cluster)
+                state: .live, name: core.name, id: core.id, partitions: core.partitionCount,
+                settings: settings, cluster: catalog[core.name]?.cluster,
+                adding: catalog[core.name]?.adding)
             try save(catalog)
             let hadKeyIndex = core.settings.indexesKeys
             core.use(settings)
@@ -98,7 +99,7 @@ extension LogStore {
     }
 
     /// Makes `catalog` the store's, on disk first.
-    private func save(_ catalog: TopicCatalog) throws(LogStoreError) {
+    func save(_ catalog: TopicCatalog) throws(LogStoreError) {
         do throws(FileError) {
             try catalog.write(in: path, world.files)
         } catch {
@@ -123,7 +124,7 @@ extension LogStore {
     /// Housekeeping without compaction.
     func applyRetention() throws(LogStoreError) {
         try retention.withLock { (_) throws(LogStoreError) in
-            try withState { _ in }
+            try deletePassedRecords()
             directory.housekeeping(now: world.clock.wall())
             try checkpoint()
         }
@@ -165,6 +166,24 @@ extension LogDirectory {
             try deleteLog(log.topicPartition)
         }
     }
+
+    /// Returns the topic's logs with these numbers, and creates those that do not exist.
+    func createMissingLogs(of line: TopicCatalog.Line, _ indices: Range<Int>) throws(LogError)
+        -> [Log]
+    {
+        let ids = line.partitions(in: indices)
+        var new: [NewLog] = []
+        for id in ids {
+            // A crash may have left a directory that does not know its topic yet.
+            if let log = log(id), log.topicID == .zero { try deleteLog(id) }
+            if log(id) != nil { continue }
+            new.append(
+                NewLog(
+                    partition: id, topicID: line.id, configuration: line.settings.logConfiguration))
+        }
+        _ = try createLogs(new)
+        return ids.compactMap { log($0) }
+    }
 }
 
 extension TopicCore {
@@ -173,21 +192,7 @@ extension TopicCore {
         _ line: TopicCatalog.Line, in directory: LogDirectory, clock: any Clock,
         _ transactions: StoreTransactions
     ) throws(LogError) -> TopicCore {
-        let ids = (0..<line.partitions).map { index in
-            TopicPartition(topic: line.name, partition: PartitionIndex(Int32(index)))
-        }
-        var new: [LogDirectory.NewLog] = []
-        for id in ids {
-            // A crash may have left a directory that does not know its topic yet.
-            if let log = directory.log(id), log.topicID == .zero { try directory.deleteLog(id) }
-            if directory.log(id) != nil { continue }
-            new.append(
-                LogDirectory.NewLog(
-                    partition: id, topicID: line.id,
-                    configuration: line.settings.logConfiguration))
-        }
-        _ = try directory.createLogs(new)
-        let partitions = ids.compactMap { directory.log($0) }
+        let partitions = try directory.createMissingLogs(of: line, 0..<line.partitions)
             .map { PartitionCore($0, clock: clock, transactions) }
         return TopicCore(
             name: line.name, id: line.id, partitions: partitions, settings: line.settings)

@@ -57,7 +57,7 @@ extension LogStore {
 
     /// What opening found.
     public struct Recovery: Sendable {
-        /// The last owner closed the store: nothing had to be checked.
+        /// The last owner closed the store, or the store is new: nothing had to be checked.
         public let wasClosedCleanly: Bool
         /// What a crash had left unfinished, and what was done about it; empty nearly always.
         public let findings: [Finding]
@@ -79,7 +79,7 @@ extension LogStore {
 
 extension LogStore.Recovery {
     init(_ report: RecoveryReport) {
-        wasClosedCleanly = report.wasCleanStop
+        wasClosedCleanly = report.wasCleanStop || report.isNew
         findings = report.findings.map { finding in
             let isDamage =
                 switch finding.kind {

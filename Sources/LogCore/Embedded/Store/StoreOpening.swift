@@ -56,7 +56,8 @@ struct StoreOpening {
             if others { return nil }
             if line.state == .live {
                 // The cluster that has adopted the topic has deleted it.
-                return line.cluster != nil && logs.isEmpty ? nil : line
+                if line.cluster != nil && logs.isEmpty { return nil }
+                return try directory.finishAddingPartitions(line)
             }
             _ = try TopicCore.create(
                 line, in: directory, clock: world.clock, transactions)

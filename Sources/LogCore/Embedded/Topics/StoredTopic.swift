@@ -36,7 +36,8 @@ package struct StoredTopic: Sendable {
             line.state == .live && !line.name.hasPrefix(LogStore.internalPrefix)
         }.map { line in
             StoredTopic(
-                name: line.name, id: line.id, partitionCount: line.partitions,
+                name: line.name, id: line.id,
+                partitionCount: line.partitionCount(in: directory, files),
                 settings: line.settings.kafkaSettings, cluster: line.cluster)
         }
     }
@@ -57,6 +58,8 @@ package struct StoredTopic: Sendable {
         var catalog = before
         for line in before.lines where isAdopted(line.id) {
             catalog[line.name]?.state = .live
+            // The cluster has created the partitions that it counts.
+            catalog[line.name]?.adding = nil
             catalog[line.name]?.cluster = TopicCatalog.Line.word(clusterID)
         }
         if catalog == before { return }

@@ -17,8 +17,8 @@ public struct Topic: Sendable {
 
     /// Its name, by which `LogStore.topic(_:)` finds it.
     public var name: String { core.name }
-    /// How many partitions it has; that never changes.
-    public var partitionCount: Int { core.partitions.count }
+    /// How many partitions it has. Only `addPartitions` changes that.
+    public var partitionCount: Int { core.partitionCount }
     /// How it keeps its records. `update` changes them.
     public var settings: TopicSettings { core.settings }
 
@@ -162,8 +162,7 @@ public struct Topic: Sendable {
     }
 
     private func puller(_ start: RecordPuller.Start, stopsAtEnd: Bool) -> RecordPuller {
-        RecordPuller(
-            core.present, from: start, stopsAtEnd: stopsAtEnd, failure: core.firstMissing)
+        RecordPuller(core, from: start, stopsAtEnd: stopsAtEnd)
     }
 
     private func stream(_ start: RecordPuller.Start, stopsAtEnd: Bool) -> RecordStream {

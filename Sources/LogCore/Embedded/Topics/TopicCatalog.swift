@@ -13,6 +13,8 @@ internal import ApusPrimitives
 ///   between leaves some of the directories; the next opening makes the rest.
 /// - A topic is deleted by a line `deleting`, then its directories are removed, then the line. A
 ///   crash in between leaves some of the directories; the next opening removes the rest.
+/// - Partitions are added by a word `adding=…`, then their directories, then the new number. If a
+///   crash leaves any of the directories, the next opening makes the rest.
 ///
 /// A topic that a cluster has adopted has the cluster's id among its settings (`cluster=…`). The cluster
 /// decides on such a topic: one without any directory was deleted there.
@@ -32,10 +34,12 @@ struct TopicCatalog: Sendable, Equatable {
         var state: State
         let name: String
         let id: TopicID
-        let partitions: Int
+        var partitions: Int
         var settings: TopicSettings
         /// The cluster that has adopted the topic, as `word` writes it.
         var cluster: String?
+        /// While partitions are added: how many there will be. Above `partitions`.
+        var adding: Int?
 
         /// A cluster's id, which may be any text, as one word.
         static func word(_ cluster: String) -> String {
@@ -46,6 +50,7 @@ struct TopicCatalog: Sendable, Equatable {
     static let fileName = "apus-topics"
     private static let head = "apus-topics 1"
     fileprivate static let clusterName = "cluster="
+    fileprivate static let addingName = "adding="
     /// A file above this is not read.
     private static let sizeLimit = 64 << 20
 
@@ -128,7 +133,8 @@ struct TopicCatalog: Sendable, Equatable {
         let texts = lines.map { line in
             let words = [line.state.rawValue, line.name, "\(line.id)", "\(line.partitions)"]
             let cluster = line.cluster.map { ["\(Self.clusterName)\($0)"] } ?? []
-            return (words + line.settings.words + cluster).joined(separator: " ")
+            let adding = line.adding.map { ["\(Self.addingName)\($0)"] } ?? []
+            return (words + line.settings.words + cluster + adding).joined(separator: " ")
         }
         return Bytes(([Self.head] + texts).map { $0 + "\n" }.joined())
     }
@@ -146,5 +152,11 @@ extension TopicCatalog.Line {
             settings: try TopicSettings(words: words[4...]),
             cluster: words[4...].last { $0.hasPrefix(TopicCatalog.clusterName) }
                 .map { String($0.dropFirst(TopicCatalog.clusterName.utf8.count)) })
+        if let word = words[4...].last(where: { $0.hasPrefix(TopicCatalog.addingName) }) {
+            adding = Int(word.dropFirst(TopicCatalog.addingName.utf8.count))
+            guard let adding, adding > partitions, LogStore.partitionCounts.contains(adding) else {
+                throw .invalidSettings("\"\(word)\" is not a larger number of partitions")
+            }
+        }
     }
 }

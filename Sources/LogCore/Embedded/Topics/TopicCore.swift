@@ -5,8 +5,12 @@ internal import Synchronization
 final class TopicCore: Sendable {
     let name: String
     let id: TopicID
-    /// By number; nil for one whose directory is missing.
-    let partitions: [PartitionCore?]
+    /// The partitions that it was opened with, by number; nil for one whose directory is missing.
+    /// Appends reach these without a lock.
+    private let initial: [PartitionCore?]
+    /// Those that were added since. They are here before `count` includes them.
+    private let added = Mutex<[PartitionCore]>([])
+    private let count: Atomic<Int>
     /// Counts appends without a key, which take partitions in turn.
     private let turn = Atomic<Int>(0)
     private let currentSettings: Mutex<TopicSettings>
@@ -14,7 +18,8 @@ final class TopicCore: Sendable {
     init(name: String, id: TopicID, partitions: [PartitionCore?], settings: TopicSettings) {
         self.name = name
         self.id = id
-        self.partitions = partitions
+        initial = partitions
+        count = Atomic(partitions.count)
         currentSettings = Mutex(settings)
     }
 
@@ -26,14 +31,39 @@ final class TopicCore: Sendable {
         for partition in partitions { partition?.log.configuration = settings.logConfiguration }
     }
 
+    /// It only grows.
+    var partitionCount: Int { count.load(ordering: .sequentiallyConsistent) }
+
+    /// By number; nil for one whose directory is missing.
+    var partitions: [PartitionCore?] {
+        let more = partitionCount - initial.count
+        return more == 0 ? initial : initial + added.withLock { $0.prefix(more).map { $0 } }
+    }
+
     var present: [PartitionCore] { partitions.compactMap(\.self) }
 
     func partition(_ index: Int) throws(LogStoreError) -> PartitionCore {
-        guard partitions.indices.contains(index) else {
-            throw .partitionOutOfRange(topic: name, partition: index, count: partitions.count)
-        }
-        guard let partition = partitions[index] else { throw missing(index) }
+        guard initial.indices.contains(index) else { return try addedPartition(index) }
+        guard let partition = initial[index] else { throw missing(index) }
         return partition
+    }
+
+    @inline(never)
+    private func addedPartition(_ index: Int) throws(LogStoreError) -> PartitionCore {
+        let count = partitionCount
+        guard (initial.count..<count).contains(index) else {
+            throw .partitionOutOfRange(topic: name, partition: index, count: count)
+        }
+        return added.withLock { $0[index - initial.count] }
+    }
+
+    /// Lets appends and readers use new partitions, and wakes the followers so that they find them.
+    ///
+    /// - Precondition: the store's `changes` is held.
+    func add(_ partitions: [PartitionCore]) {
+        added.withLock { $0 += partitions }
+        count.add(partitions.count, ordering: .sequentiallyConsistent)
+        for partition in present { partition.followers.wake() }
     }
 
     private func missing(_ index: Int) -> LogStoreError {
@@ -69,7 +99,7 @@ final class TopicCore: Sendable {
         _ records: [NewRecord], by partitioner: ((NewRecord, Int) -> Int)?
     ) throws(LogStoreError) -> [Appended] {
         let settings = settings
-        if partitions.count == 1, partitioner == nil {
+        if partitionCount == 1, partitioner == nil {
             return records.isEmpty ? [] : [try partition(0).append(records, settings)]
         }
         var appended: [Appended] = []
@@ -87,14 +117,15 @@ final class TopicCore: Sendable {
 
     /// The partition of a key; for none, the next one in turn.
     func defaultPartition(of key: RecordBytes?) -> Int {
-        if partitions.count == 1 { return 0 }
-        guard let key else { return nextInTurn() }
-        return Partitioning.partition(of: key, count: partitions.count)
+        let count = partitionCount
+        if count == 1 { return 0 }
+        guard let key else { return nextInTurn(of: count) }
+        return Partitioning.partition(of: key, count: count)
     }
 
-    private func nextInTurn() -> Int {
-        let count = turn.add(1, ordering: .relaxed).oldValue
-        return Int(UInt(bitPattern: count) % UInt(partitions.count))
+    private func nextInTurn(of count: Int) -> Int {
+        let number = turn.add(1, ordering: .relaxed).oldValue
+        return Int(UInt(bitPattern: number) % UInt(count))
     }
 
     /// Which records go where: for each partition that gets some, the records' places in their
@@ -102,7 +133,7 @@ final class TopicCore: Sendable {
     func route(
         _ records: [NewRecord], by partitioner: ((NewRecord, Int) -> Int)? = nil
     ) throws(LogStoreError) -> [(partition: Int, places: ArraySlice<Int>)] {
-        let count = partitions.count
+        let count = partitionCount
         // Records without a key stay together, so that they share a batch.
         var sticky: Int?
         var targets: [Int] = []
@@ -115,7 +146,7 @@ final class TopicCore: Sendable {
             } else if let key = record.key {
                 target = Partitioning.partition(of: key, count: count)
             } else {
-                target = sticky ?? nextInTurn()
+                target = sticky ?? nextInTurn(of: count)
                 sticky = target
             }
             _ = try partition(target)

@@ -107,6 +107,13 @@ extension SettingText {
         .number("max.message.bytes", \.maximumBatchBytes),
         .choice("message.timestamp.type", \.timestamps),
         .choice("durability", \.durability),
+        SettingText("retention.cursors") {
+            $0.deletesAfterCursors.isEmpty
+                ? nil : $0.deletesAfterCursors.sorted().joined(separator: ",")
+        } read: { text, settings in
+            settings.deletesAfterCursors = Set(text.split(separator: ",").map(String.init))
+            return true
+        },
         SettingText("index.keys") {
             $0.indexesKeys ? "true" : nil
         } read: { text, settings in
@@ -178,6 +185,14 @@ extension TopicSettings {
         }
         if let compressionLevel, let levels = codec.levels {
             try require("compressionLevel", compressionLevel, in: levels)
+        }
+        try require("deletesAfterCursors.count", deletesAfterCursors.count, in: 0...1000)
+        for name in deletesAfterCursors.sorted() where !PartitionDirectoryName.isTopicName(name) {
+            throw .invalidCursorName(name)
+        }
+        if cleanup == .compact, !deletesAfterCursors.isEmpty {
+            throw .invalidSettings(
+                "deletesAfterCursors needs a cleanup of delete or compactAndDelete")
         }
     }
 

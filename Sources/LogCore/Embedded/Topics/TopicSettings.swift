@@ -69,6 +69,12 @@ public struct TopicSettings: Sendable, Hashable {
     public var retention: Duration?
     /// How many bytes a partition keeps; nil for no limit.
     public var retentionBytes: Int?
+    /// If not empty, a record is deleted once all cursors have passed it: those with these names, and
+    /// every other that has a position in the topic. A cursor that has not committed in a partition
+    /// keeps all of it. `retention` and `retentionBytes` apply as well, whatever the cursors say.
+    ///
+    /// At most 1,000 cursor names, which are ASCII. Not for a `cleanup` of `compact`.
+    public var deletesAfterCursors: Set<String> = []
 
     /// A segment file is closed and a new one begun at this size. Retention and compaction work on
     /// closed segments. From 1 KiB to 2 GiB; an append must fit in a segment, too.

@@ -15,3 +15,13 @@ extension RecordCodec {
     /// - Throws: `CodecError`.
     public func value(of bytes: RecordBytes?) throws -> Value { try read(bytes?.bytes) }
 }
+
+extension RecordCodec<RecordBytes> {
+    /// The bytes as they are.
+    public static var recordBytes: Self { .wrapping({ RecordBytes($0) }, { $0.bytes }) }
+}
+
+extension RecordCodec<RecordBytes?> {
+    /// The bytes as they are, with nil for null.
+    public static var recordBytes: Self { .optional(.recordBytes) }
+}
