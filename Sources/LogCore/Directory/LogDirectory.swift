@@ -28,7 +28,7 @@ package final class LogDirectory: Sendable {
         var lock: (any FileLock)?
     }
 
-    private static let lockName = ".lock"
+    static let lockName = ".lock"
     static let markerName = ".kafka_cleanshutdown"
 
     private init(
@@ -65,7 +65,8 @@ package final class LogDirectory: Sendable {
     ///   - defaults: what logs are opened with until somebody claims them (`Log.isClaimed`).
     ///   - configuration: a topic's settings, where the caller knows them: they claim its logs.
     ///   - progress: called while logs are recovered, from several threads, one at a time.
-    /// - Throws: `lockedByAnotherProcess`; `directoryOfPartition`; `io`; `offline`.
+    /// - Throws: `lockedByAnotherProcess`; `directoryOfPartition`; `io`; `offline`; `corrupt` for a
+    ///   backup that is not whole.
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max,
@@ -89,6 +90,7 @@ package final class LogDirectory: Sendable {
             throw .io(error)
         }
         guard let lock else { throw .lockedByAnotherProcess(path: path + "/" + lockName) }
+        try BackupDirectory(path: path, files: files).prepareForOpening()
         let checkpoints = try DirectoryCheckpoints(reading: path, context)
         let marker = path + "/" + markerName
         let isClean = try context.reading { () throws(FileError) in

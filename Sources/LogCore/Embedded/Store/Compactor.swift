@@ -45,6 +45,11 @@ final class Compactor: Sendable {
         directory.log(partition).flatMap { try? $0.logEndOffset } ?? .zero
     }
 
+    /// Runs `body` after the pass under way, and lets no other begin meanwhile.
+    func whilePaused<Success: Sendable>(_ body: () throws -> Success) rethrows -> Success {
+        try pass.withLock { _ in try body() }
+    }
+
     /// Ends the pass under way soon, and lets no other begin.
     func cancel() { stopped.store(true, ordering: .releasing) }
 

@@ -66,7 +66,7 @@ public final class LogStore: Sendable {
         self.transactions = transactions
         cursors = CursorTable(transactions)
         path = directory.path
-        recovery = Recovery(directory.report)
+        recovery = Recovery(directory, checking: state.topics)
         self.directory = directory
         self.world = world
         self.disk = disk
@@ -104,7 +104,7 @@ public final class LogStore: Sendable {
     }
 
     /// The program may change its working directory while the store is open.
-    private static func absolute(_ path: String) -> String {
+    static func absolute(_ path: String) -> String {
         guard !path.hasPrefix("/"), let start = PosixProcess.workingDirectory() else { return path }
         return start + "/" + path
     }

@@ -1,0 +1,168 @@
+internal import ApusPrimitives
+internal import Synchronization
+
+extension LogStore {
+    /// What a backup consists of. The three numbers add up to its size.
+    public struct BackupSummary: Sendable, Hashable {
+        /// Bytes that were written.
+        public internal(set) var copiedBytes = 0
+        /// Bytes of closed segments that were hard-linked, and so share their space with the store.
+        public internal(set) var linkedBytes = 0
+        /// Bytes that the last backup already had.
+        public internal(set) var unchangedBytes = 0
+    }
+
+    /// Copies the store to a directory, while writers go on. To restore it, open that directory, or a
+    /// copy of it, with `LogStore.open`.
+    ///
+    ///     try store.backup(to: "/mnt/backups/shop")
+    ///
+    /// The backup is the store at one moment during the call. It has every append, transaction and
+    /// cursor commit that had returned before the call, and no part of a transaction. It is on disk when
+    /// this returns.
+    ///
+    /// Another backup to the same directory replaces this one, and copies only what is new. If it fails,
+    /// or the process or the machine dies, one of the two is there whole. On the store's own file system
+    /// closed segments are hard-linked instead of copied.
+    ///
+    /// Retention and compaction wait while a backup runs, and a backup waits for a compaction that is
+    /// under way.
+    ///
+    /// - Parameter path: a directory outside the store that is missing, is empty, or holds a backup of
+    ///   this store.
+    /// - Throws: `io` for any other directory, including a backup whose records were changed by opening
+    ///   it and writing to it; `locked` if the directory is in use; `damaged` if a partition is;
+    ///   `storageFull`, `closed`, `offline`.
+    @discardableResult
+    public func backup(to path: String) throws -> BackupSummary {
+        do {
+            return try compactor.whilePaused {
+                try retention.withLock { _ in try backUp(to: path) }
+            }
+        } catch let error as FileError {
+            throw LogStoreError(error)
+        } catch let error as LogError {
+            throw LogStoreError(error)
+        }
+    }
+
+    /// As the form that blocks.
+    @discardableResult
+    public func backup(to path: String) async throws -> BackupSummary {
+        // On its own thread: it may take hours, and appends need those of the store.
+        try await DiskQueue(width: 1).run { try self.backup(to: path) }
+    }
+
+    /// Tells a store, and the stores restored from its backups, from all others.
+    static let idFileName = "apus-store-id"
+
+    private func backUp(to path: String) throws -> BackupSummary {
+        try withState { _ in }
+        let target = BackupDirectory(path: Self.normalized(path), files: world.files)
+        guard !path.isEmpty, !(target.path + "/").hasPrefix(Self.normalized(self.path) + "/") else {
+            throw Self.refusal(path, "it must be a directory outside the store")
+        }
+        // Checked before the lock too, which would leave a file in somebody else's directory.
+        _ = try manifest(in: target)
+        try world.files.createDirectoryDurably(target.path)
+        guard let lock = try world.files.lock(target.path + "/" + LogDirectory.lockName) else {
+            throw LogStoreError.locked(path: target.path)
+        }
+        defer { withExtendedLifetime(lock) {} }
+        let id = try storeID()
+        let last = try claim(target, for: id)
+        do {
+            return try replace(last, in: target, id) {
+                try changes.withLock { (_) throws(LogStoreError) in try StoreSnapshot(of: self) }
+            }
+        } catch LogStoreError.unknownTopic {
+            // A topic was deleted meanwhile. This time deletions have to wait.
+            return try changes.withLock { _ in
+                try replace(last, in: target, id) { try StoreSnapshot(of: self) }
+            }
+        }
+    }
+
+    /// The steps of `BackupDirectory`.
+    private func replace(
+        _ last: BackupManifest, in target: BackupDirectory, _ id: UUID128,
+        takeSnapshot: () throws -> StoreSnapshot
+    ) throws -> BackupSummary {
+        var intact = last.entries
+        for name in try target.reconcile(with: last) { intact[name] = nil }
+        var writer = BackupWriter(
+            from: path, to: target, previous: intact,
+            manifest: BackupManifest(state: .complete, store: id, run: .random(world.random)))
+        let snapshot = try takeSnapshot()
+        do {
+            try snapshot.synchronize()
+            try writer.write(snapshot)
+            // The files may have been those of a new topic with the same name.
+            if let ending = snapshot.ending { throw ending }
+            try target.synchronizeDirectories(of: writer.manifest)
+        } catch {
+            // Gives the space back. If this fails too, the next backup or opening does it.
+            _ = try? target.reconcile(with: last)
+            throw snapshot.ending ?? error
+        }
+        try target.save(writer.manifest)
+        try target.reconcile(with: writer.manifest)
+        return writer.summary
+    }
+
+    /// Returns the manifest of the last backup in the directory, which is on disk and not `opened`.
+    private func claim(_ target: BackupDirectory, for id: UUID128) throws -> BackupManifest {
+        guard let found = try manifest(in: target) else {
+            let begun = BackupManifest(state: .begun, store: .zero, run: .random(world.random))
+            try target.save(begun)
+            return begun
+        }
+        // For example, a program that has lost its store starts with an empty one.
+        guard found.store == id || found.store == .zero else {
+            throw Self.refusal(target.path, "it holds the backup of another store")
+        }
+        guard found.state == .opened else { return found }
+        guard let reclaimed = try target.reclaim(found) else {
+            throw Self.refusal(target.path, "it was opened as a store, and its records have changed")
+        }
+        try target.save(reclaimed)
+        return reclaimed
+    }
+
+    /// Returns nil for a directory that is missing or empty, and throws for one that is not a backup.
+    private func manifest(in target: BackupDirectory) throws -> BackupManifest? {
+        if let found = try BackupManifest.read(in: target.path, world.files) { return found }
+        guard try world.files.attributes(target.path) != nil else { return nil }
+        let harmless = [LogDirectory.lockName, BackupManifest.fileName + ".tmp", "lost+found"]
+        guard try world.files.list(target.path).allSatisfy(harmless.contains) else {
+            throw Self.refusal(target.path, "it is neither empty nor a backup")
+        }
+        return nil
+    }
+
+    /// The store's id, which its first backup creates. Zero if the disk has no room for it.
+    private func storeID() throws -> UUID128 {
+        let file = path + "/" + Self.idFileName
+        if try world.files.attributes(file) != nil {
+            let text = try world.files.readAll(file, limit: 4096).text ?? ""
+            if let id = UUID128(text.prefix(22)) { return id }
+        }
+        let id = UUID128.random(world.random)
+        do throws(FileError) {
+            try world.files.replaceDurably(file, with: Bytes("\(id)\n"), directory: path)
+        } catch {
+            if error.isNoSpace { return .zero }
+            throw error
+        }
+        return id
+    }
+
+    /// The path from the root on, without `.` and repeated slashes.
+    private static func normalized(_ path: String) -> String {
+        "/" + absolute(path).split(separator: "/").filter { $0 != "." }.joined(separator: "/")
+    }
+
+    private static func refusal(_ path: String, _ reason: String) -> LogStoreError {
+        .io(path: path, reason: "cannot back up to \"\(path)\": \(reason)")
+    }
+}
