@@ -49,7 +49,8 @@ struct BackupTests {
     private func fill(_ topic: Topic, _ numbers: Range<Int>) throws {
         for number in numbers {
             try topic.append(
-                RecordBytes("\(number) " + String(repeating: "x", count: 200)), key: "\(number % 3)")
+                RecordBytes("\(number) " + String(repeating: "x", count: 200)), key: "\(number % 3)"
+            )
         }
     }
 
@@ -154,7 +155,9 @@ struct BackupTests {
                 guard path.hasPrefix(backup), path.contains(".log") else { return }
                 #expect(throws: Never.self) {
                     try store.transaction { transaction in
-                        for partition in topic.partitions { try transaction.append("x", to: partition) }
+                        for partition in topic.partitions {
+                            try transaction.append("x", to: partition)
+                        }
                     }
                     try store.cursor(named: "c").reset(to: .latest, in: topic)
                 }
@@ -200,7 +203,8 @@ struct BackupTests {
                 else { return }
                 #expect(throws: Never.self) {
                     try store.deleteTopic("b")
-                    try store.createTopic("b").append(RecordBytes(String(repeating: "n", count: 900)))
+                    try store.createTopic("b").append(
+                        RecordBytes(String(repeating: "n", count: 900)))
                 }
             }
         }
@@ -291,7 +295,9 @@ struct BackupTests {
         #expect(refusal(backup, by: empty).contains("another store"))
         #expect(refusal(scene.path, by: empty).contains("neither empty nor a backup"))
         try files.createDirectory(backup + "/notes-1")
-        for name in ["README", "notes-1/README"] { _ = try files.open(backup + "/" + name, .create) }
+        for name in ["README", "notes-1/README"] {
+            _ = try files.open(backup + "/" + name, .create)
+        }
         try store.backup(to: backup)
         #expect(try files.list(backup).contains("README"))
         #expect(try files.list(backup + "/notes-1") == ["README"])

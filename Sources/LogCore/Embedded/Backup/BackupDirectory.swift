@@ -116,8 +116,9 @@ struct BackupDirectory {
     }
 
     private static func partitions(of manifest: BackupManifest) -> Set<String> {
-        Set(manifest.entries.keys.compactMap { $0.firstIndex(of: "/").map($0.prefix(upTo:)) }
-            .map { String($0) })
+        Set(
+            manifest.entries.keys.compactMap { $0.firstIndex(of: "/").map($0.prefix(upTo:)) }
+                .map { String($0) })
     }
 
     /// Gives a listed file its name and its size. Returns whether it has both.

@@ -123,7 +123,8 @@ extension LogStore {
         }
         guard found.state == .opened else { return found }
         guard let reclaimed = try target.reclaim(found) else {
-            throw Self.refusal(target.path, "it was opened as a store, and its records have changed")
+            throw Self.refusal(
+                target.path, "it was opened as a store, and its records have changed")
         }
         try target.save(reclaimed)
         return reclaimed

@@ -64,7 +64,8 @@ struct TornCopyCheck {
             let slice = try log.read(from: next, maxBytes: bytesLeft, withTrust: false)
             guard let region = slice.region else { break }
             bytesLeft -= region.count
-            var batches = RecordBatches(try region.file.read(count: region.count, at: region.position))
+            var batches = RecordBatches(
+                try region.file.read(count: region.count, at: region.position))
             while let batch = try batches.next() {
                 if batch.commitsStoreTransaction { return batch.header.baseOffset }
                 next = batch.header.nextOffset
