@@ -289,6 +289,7 @@ struct BackupTests {
             #expect(refusal(path).contains("outside the store"))
         }
         #expect(refusal(scene.directory.path).contains("neither empty nor a backup"))
+        #expect(try refusal(backup, by: .inMemory()).contains("in memory"))
         #expect(try files.list(scene.directory.path) == ["logs"])
         try store.backup(to: backup)
         let empty = try LogStore.open(scene.directory.path + "/empty", world: scene.world)

@@ -263,6 +263,42 @@ struct ReadOnlyStoreTests {
         #expect(try read() == texts(0..<5))
     }
 
+    @Test("it includes partitions that are added later, from their start")
+    func addedPartitions() throws {
+        let topic = try open().createTopic("t")
+        var reader = try readOnly().reader(from: .latest)
+        try topic.addPartitions(upTo: 3)
+        for index in 1..<3 { try topic.partition(index).append("\(index)") }
+        #expect(try reader.drain().sorted() == ["1", "2"])
+    }
+
+    @Test("beside a thread that commits and compacts, it misses no record that is kept")
+    func besideThread() async throws {
+        let store = try open()
+        let settings = TopicSettings.compacted.withSmallSegments
+        let topic = try await store.createTopic("t", partitions: 2, settings: settings)
+        let stream = try readOnly().follow(from: .earliest)
+        let follower = Task {
+            var kept: [[String]] = [[], []]
+            for try await record in stream where record.key != "replaced" {
+                kept[record.partition].append(record.key?.string ?? "")
+                if kept.allSatisfy({ $0.last == "99" }) { break }
+            }
+            return kept
+        }
+        defer { follower.cancel() }
+        try await DiskQueue(width: 1).run {
+            for number in 0..<100 {
+                let records = [NewRecord("x", key: "replaced"), NewRecord("x", key: "\(number)")]
+                try store.transaction { transaction in
+                    for partition in topic.partitions { try transaction.append(records, to: partition) }
+                }
+                if number % 10 == 0 { try store.runHousekeeping() }
+            }
+        }
+        #expect(try await follower.value == [texts(0..<100), texts(0..<100)])
+    }
+
     @Test("records ends at the end it started with; follow waits until it is cancelled")
     func streams() async throws {
         let store = try open()

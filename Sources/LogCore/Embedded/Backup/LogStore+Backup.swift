@@ -31,7 +31,8 @@ extension LogStore {
     /// - Parameter path: a directory outside the store that is missing, is empty, or holds a backup of
     ///   this store.
     /// - Throws: `io` for any other directory, including a backup whose records were changed by opening
-    ///   it and writing to it; `locked` if the directory is in use; `damaged` if a partition is;
+    ///   it and writing to it; `io` for a store in memory;
+    ///   `locked` if the directory is in use; `damaged` if a partition is;
     ///   `storageFull`, `closed`, `offline`.
     @discardableResult
     public func backup(to path: String) throws -> BackupSummary {
@@ -62,6 +63,7 @@ extension LogStore {
         guard !path.isEmpty, !(target.path + "/").hasPrefix(Self.normalized(self.path) + "/") else {
             throw Self.refusal(path, "it must be a directory outside the store")
         }
+        if world.files is MemoryFileSystem { throw Self.refusal(path, "the store is in memory") }
         // Checked before the lock too, which would leave a file in somebody else's directory.
         _ = try manifest(in: target)
         try world.files.createDirectoryDurably(target.path)

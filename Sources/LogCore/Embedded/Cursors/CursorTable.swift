@@ -100,7 +100,7 @@ final class CursorTable: Sendable {
     }
 
     /// nil for a record that no store has written.
-    private static func change(in record: LogRecord) -> (Key, Int64?)? {
+    static func change(in record: LogRecord) -> (Key, Int64?)? {
         guard let key = record.key?.string.flatMap(Key.init(text:)) else { return nil }
         return (key, record.value?.string.flatMap { Int64($0) })
     }

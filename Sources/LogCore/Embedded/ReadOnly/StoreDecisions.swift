@@ -68,12 +68,7 @@ final class StoreDecisions: Sendable {
     private static func replay(
         _ records: [LogRecord], into positions: inout [CursorTable.Key: Int64]
     ) {
-        for record in records {
-            guard let key = record.key?.string.flatMap(CursorTable.Key.init(text:)) else {
-                continue
-            }
-            positions[key] = record.value?.string.flatMap { Int64($0) }
-        }
+        for (key, offset) in records.compactMap(CursorTable.change(in:)) { positions[key] = offset }
     }
 
     /// Whether a partition has the marker that `__cursors` lacks. A power cut may keep only the former.
