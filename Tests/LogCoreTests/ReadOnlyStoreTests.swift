@@ -291,7 +291,9 @@ struct ReadOnlyStoreTests {
             for number in 0..<100 {
                 let records = [NewRecord("x", key: "replaced"), NewRecord("x", key: "\(number)")]
                 try store.transaction { transaction in
-                    for partition in topic.partitions { try transaction.append(records, to: partition) }
+                    for partition in topic.partitions {
+                        try transaction.append(records, to: partition)
+                    }
                 }
                 if number % 10 == 0 { try store.runHousekeeping() }
             }

@@ -26,7 +26,7 @@ struct GuideTests {
         "each piece of Swift in a guide is part of a program in Examples",
         arguments: [
             "README.md", "docs/embedding.md", "docs/client.md", "docs/client-producing.md",
-            "docs/client-consuming.md", "docs/nodes.md",
+            "docs/client-consuming.md", "docs/nodes.md", "docs/backups.md",
         ])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))
