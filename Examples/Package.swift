@@ -14,6 +14,12 @@ let package = Package(
                 .product(name: "LogCore", package: "apus"),
             ]),
         .executableTarget(
+            name: "Receipts",
+            dependencies: [
+                .product(name: "LogCore", package: "apus"),
+                .product(name: "ApusJSON", package: "apus"),
+            ]),
+        .executableTarget(
             name: "Invoicing",
             dependencies: [
                 .product(name: "ApusClient", package: "apus"),

@@ -36,7 +36,7 @@ struct PlatformTests {
         let programs = ["brokerd", "controllerd", "apus", "simulate", "wiregen", "Benchmarks"]
         let system = ["Glibc", "Musl", "Darwin", "CApusPlatform"]
         let files = SourceTree.shipped.filter { file in
-            !(programs + ["Simulation", "Server"]).contains(file.module)
+            !(programs + ["Simulation"]).contains(file.module)
                 && file.code.contains { line in system.contains { line.hasSuffix("import \($0)") } }
         }
         let folders = Set(files.map { $0.components[1...2].joined(separator: "/") })

@@ -124,7 +124,11 @@ package final class Broker: Sendable {
             throttles.use($0)
         }
         let succession = Succession(node: configuration.nodeID, epoch: epoch, failed: failed)
-        try Self.publish(member.feed, to: partitions, coordinators, network, interruption) {
+        let cursors = CursorAdoption(
+            configuration: configuration, storage: storage, view: partitions.view,
+            controller: member.channel, coordinators: coordinators)
+        try Self.publish(member.feed, to: partitions, coordinators, cursors, network, interruption)
+        {
             image, changes in
             if succession.hasHappened(in: image) { return }
             publication.publish(image, changes)
@@ -244,14 +248,16 @@ extension Broker {
         return try outcome.withLock { $0 }.get()
     }
 
-    /// Blocks until the first image is published. If the start is interrupted, it stops what acts on images.
+    /// Blocks until the first image is published and the cursors are adopted. If the start is interrupted,
+    /// it stops what acts on images.
     private static func publish(
         _ feed: MetadataFeed, to partitions: PartitionSet, _ coordinators: Coordinators,
-        _ network: any Network, _ interruption: StartInterruption,
+        _ cursors: CursorAdoption, _ network: any Network, _ interruption: StartInterruption,
         _ publish: @escaping MetadataFeed.Publish
     ) throws(StartError) {
         do throws(StartError) {
             try interruption.wait(on: network) { feed.publish(publish, then: $0) }
+            try cursors.run(on: network, interruption)
         } catch {
             _ = network.wait { partitions.stop($0) }
             coordinators.stop()

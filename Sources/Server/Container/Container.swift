@@ -1,7 +1,6 @@
 internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusSettings
-internal import Glibc
 
 /// Where the image `apache/kafka` keeps its files.
 struct ContainerPaths: Sendable {
@@ -19,13 +18,10 @@ struct ContainerPaths: Sendable {
 struct Container: Sendable {
     static let option = "--container"
 
-    var variables = Container.processVariables()
+    var variables = PosixProcess.variables()
     var paths = ContainerPaths()
     /// Whether this process is denied to write a file or directory that exists.
-    var isDenied: @Sendable (String) -> Bool = { path in
-        // Safe: the call does not keep the pointer.
-        unsafe access(path, R_OK | W_OK) != 0 && errno == EACCES
-    }
+    var isDenied: @Sendable (String) -> Bool = { PosixProcess.isDenied($0) }
 
     private var clusterID: String? { variables["CLUSTER_ID"].flatMap { $0.isEmpty ? nil : $0 } }
 
@@ -107,24 +103,12 @@ struct Container: Sendable {
             let parts = path.split(separator: "'", omittingEmptySubsequences: false)
             return "'" + parts.joined(separator: #"'\''"#) + "'"
         }
+        let owner = PosixProcess.userAndGroup
+        let user = owner.prefix { $0 != ":" }
         throw .log(
-            "user \(geteuid()) may not write \(denied.joined(separator: ", ")); run this once, with the "
+            "user \(user) may not write \(denied.joined(separator: ", ")); run this once, with the "
                 + "names of this container and its image: docker run --rm --user 0 --volumes-from "
-                + "CONTAINER IMAGE chown -R \(geteuid()):\(getegid()) \(words.joined(separator: " "))"
+                + "CONTAINER IMAGE chown -R \(owner) \(words.joined(separator: " "))"
         )
-    }
-
-    private static func processVariables() -> [String: String] {
-        var variables: [String: String] = [:]
-        // Safe: the list ends with a null pointer, and the process has no other thread yet.
-        var place = unsafe environ
-        while let entry = unsafe place.pointee {
-            let text = unsafe String(cString: entry).utf8
-            let name = text.prefix { $0 != UInt8(ascii: "=") }
-            variables[String(decoding: name, as: UTF8.self)] = String(
-                decoding: text.dropFirst(name.count + 1), as: UTF8.self)
-            unsafe place += 1
-        }
-        return variables
     }
 }

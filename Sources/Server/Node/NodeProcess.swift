@@ -1,7 +1,6 @@
 internal import ApusPrimitives
 internal import ApusRequests
 internal import ApusSettings
-internal import Glibc
 internal import Synchronization
 
 /// The processes `brokerd` and `controllerd`: a node from the command line until a signal.
@@ -41,10 +40,7 @@ package enum NodeProcess {
     private static func hideSecrets() {
         for (index, argument) in CommandLine.arguments.enumerated() {
             guard let kept = startOfSecret(in: argument) else { continue }
-            // Writes within the argument's own bytes. `CommandLine.arguments` is a copy.
-            guard let text = unsafe CommandLine.unsafeArgv[index] else { continue }
-            let count = unsafe strlen(text) - kept
-            if count > 0 { unsafe (text + kept).update(repeating: 0, count: count) }
+            PosixProcess.eraseArgument(index, keeping: kept)
         }
     }
 
@@ -75,7 +71,7 @@ package enum NodeProcess {
             // served nobody, so it just ends.
             try PosixThread(name: "signals") {
                 signals.wait()
-                if !isStarted.load(ordering: .acquiring) { _exit(1) }
+                if !isStarted.load(ordering: .acquiring) { PosixProcess.exitImmediately(1) }
                 stop.wake()
             }.detach()
             let configuration = try container?.prepare(configuration, world) ?? configuration
@@ -84,7 +80,7 @@ package enum NodeProcess {
             let node = try launcher.start(in: world) { reason in
                 if !isStarted.load(ordering: .acquiring) {
                     report(reason, daemon)
-                    _exit(1)
+                    PosixProcess.exitImmediately(1)
                 }
                 failure.withLock { $0 = $0 ?? reason }
                 signals.raise()

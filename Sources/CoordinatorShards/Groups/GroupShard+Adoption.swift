@@ -1,0 +1,63 @@
+internal import ApusMetadata
+package import ApusPrimitives
+internal import ApusWireProtocol
+
+/// An offset that a group reached outside the cluster, as a cursor of an embedded store.
+package struct AdoptedOffset: Sendable {
+    let partition: TopicPartition
+    let topicID: TopicID
+    let offset: Offset
+    let committed: Timestamp
+
+    package init(
+        _ offset: Offset, in partition: TopicPartition, of topicID: TopicID, at time: Timestamp
+    ) {
+        self.partition = partition
+        self.topicID = topicID
+        self.offset = offset
+        committed = time
+    }
+}
+
+extension GroupShard {
+    /// Commits offsets for a group, whether it has members or not. The answer is an
+    /// `OffsetCommitResponse` with one partition, which has the error of them all.
+    ///
+    /// The group keeps its own offset in a partition if any of these holds:
+    /// - it is at least as high;
+    /// - it was committed no earlier than the adopted one;
+    /// - an open transaction may still move it.
+    ///
+    /// The offsets count as committed now, so that they do not expire at once.
+    package mutating func adopt(_ adopted: [AdoptedOffset], for group: String, _ call: ShardCall)
+        -> [GroupEffect]
+    {
+        var step = begin(at: call.now)
+        let records = adopted.filter { !keepsOwn(over: $0, group) }.map { one in
+            var value = OffsetCommitValue()
+            (value.offset, value.topicId) = (one.offset.rawValue, one.topicID)
+            value.leaderEpoch = -1
+            value.commitTimestamp = call.now.wall.rawValue
+            return GroupRecord.offset(of: group, one.partition, value)
+        }
+        var topic = OffsetCommitResponse.OffsetCommitResponseTopic()
+        topic.partitions = [OffsetCommitResponse.OffsetCommitResponsePartition()]
+        var response = OffsetCommitResponse()
+        response.topics = [topic]
+        if records.isEmpty {
+            step.answer(call.ticket, .offsetCommit(response))
+        } else {
+            step.append(records, .answer(call.ticket, .offsetCommit(response)))
+        }
+        return step.effects
+    }
+
+    private func keepsOwn(over adopted: AdoptedOffset, _ group: String) -> Bool {
+        guard let known = offsets[group] else { return false }
+        if known.isUnstable(adopted.partition) { return true }
+        guard let own = known[adopted.partition],
+            !topics.isDeleted(own, of: adopted.partition.topic)
+        else { return false }
+        return own.offset >= adopted.offset || own.committed >= adopted.committed
+    }
+}
