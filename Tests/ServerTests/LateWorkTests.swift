@@ -1,6 +1,7 @@
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
+import ApusWireProtocol
 import LogCore
 import Synchronization
 import Testing
