@@ -1,9 +1,38 @@
-// Where the store calls its key indexes. No index is written yet, so there is nothing to do.
+internal import ApusPrimitives
 
 extension LogStore {
-    func maintainKeyIndexes() {}
+    /// The housekeeping of all key indexes. Failures are logged, and the next pass tries again.
+    func maintainKeyIndexes() {
+        let topics = (try? withState { Array($0.topics.values) }) ?? []
+        for topic in topics.filter(\.settings.indexesKeys).sorted(by: { $0.name < $1.name }) {
+            // A log that is not open has not changed since a clean stop.
+            for partition in topic.present where topic.settings.indexesKeys && partition.log.isOpen {
+                do throws(LogStoreError) {
+                    try partition.keyIndex.maintain(partition)
+                } catch {
+                    partition.warnOfKeyIndex(error)
+                }
+            }
+        }
+    }
 }
 
 extension TopicCore {
-    func removeKeyIndexes() {}
+    /// Removes the files of an index that has been turned off.
+    func removeKeyIndexes() {
+        for partition in present {
+            do {
+                try partition.keyIndex.remove(from: partition)
+            } catch {
+                partition.warnOfKeyIndex(error)
+            }
+        }
+    }
+}
+
+extension PartitionCore {
+    fileprivate func warnOfKeyIndex(_ error: any Error) {
+        if ending != nil { return }
+        log.context.world.log(.warn, "key index of log \(log.topicPartition): \(error)")
+    }
 }

@@ -56,6 +56,22 @@ extension PartitionCore {
         return chunk
     }
 
+    /// A chunk from `offset` on, or from the start of the partition if that lies after it.
+    func readRetained(from offset: Int64, maxRecords: Int = .max) throws(LogStoreError) -> Chunk {
+        var first = offset
+        while true {
+            do throws(LogStoreError) {
+                return try read(
+                    from: first, maxBytes: RecordPuller.chunkBytes, maxRecords: maxRecords)
+            } catch {
+                guard case .offsetOutOfRange(_, let start, _) = error, start > first else {
+                    throw error
+                }
+                first = start
+            }
+        }
+    }
+
     /// A batch that reaches no further would be read for ever.
     static func requireProgress(from before: Int64, to next: Int64, in region: FileRegion)
         throws(LogStoreError)

@@ -73,6 +73,33 @@ public struct LogRecord: Sendable {
         headersStart = Int32(headers.lowerBound - origin)
     }
 
+    /// - Parameter stored: a record as it lies in a batch, from the first byte of its key on.
+    init(
+        fromKeyOn stored: Bytes, keyCount: Int, partition: Int, offset: Int64, timestamp: Int64
+    ) throws(DecodeError) {
+        var reader = ByteReader(stored)
+        try reader.skip(keyCount)
+        let valueCount = Int(try reader.readVarint())
+        let valueStart = reader.position
+        try reader.skip(max(valueCount, 0))
+        _ = try reader.readVarint()
+        (self.partition, self.offset, self.timestamp) = (partition, offset, timestamp)
+        content = stored
+        keyPlace = Place(0..<keyCount)
+        valuePlace = Place(valueCount < 0 ? nil : valueStart..<valueStart + valueCount)
+        headersStart = Int32(reader.position)
+    }
+
+    /// The same record in memory of its own.
+    func detached() -> LogRecord { LogRecord(self, content: content.detached) }
+
+    private init(_ other: LogRecord, content: Bytes) {
+        (partition, offset, timestamp) = (other.partition, other.offset, other.timestamp)
+        (keyPlace, valuePlace) = (other.keyPlace, other.valuePlace)
+        headersStart = other.headersStart
+        self.content = content
+    }
+
     /// A record with a copy of the given content, for tests of code that takes records.
     ///
     /// - Precondition: the content is less than 2 GiB.

@@ -4,18 +4,23 @@ internal import Dispatch
 /// Runs a store's housekeeping at a steady interval, for as long as somebody has the store and it is
 /// open.
 ///
-/// Retention and checkpoints have one thread and compaction has another, so that a table which takes
-/// long to compact holds up nothing else. Both are serial queues; `DiskQueue` says why.
+/// Retention and checkpoints have one thread, and compaction and key indexes have another, so that a table
+/// which takes long to compact holds up nothing else. Both are serial queues; `DiskQueue` says why.
 enum Housekeeper {
     static func start(_ store: LogStore, every interval: Duration) {
         let milliseconds = Int(min(max(interval.milliseconds, 1), Int64(Int32.max)))
         schedule(store, on: queue("retention"), every: .milliseconds(milliseconds)) { store in
             applyRetention(store)
         }
+        let compaction = queue("compaction")
         // Without the store: when that goes, a pass under way ends.
-        schedule(store.compactor, on: queue("compaction"), every: .milliseconds(milliseconds)) {
+        schedule(store.compactor, on: compaction, every: .milliseconds(milliseconds)) {
             $0.run()
             return !$0.isStopped
+        }
+        schedule(store, on: compaction, every: .milliseconds(milliseconds)) { store in
+            store.maintainKeyIndexes()
+            return !store.compactor.isStopped
         }
     }
 

@@ -125,7 +125,7 @@ public struct LogPartition: Sendable {
     /// The newest record with `key` in this partition, which may be one that deletes the key (its
     /// value is nil); nil when there is none. Costs what `Topic.newestValue` says.
     public func newestRecord(forKey key: RecordBytes) throws -> LogRecord? {
-        try core.keys.newestRecord(forKey: key, in: core)
+        try core.newestRecord(of: key, isIndexed: topic.settings.indexesKeys)
     }
 
     /// The newest value of `key` in this partition; nil when there is none, or it was deleted.

@@ -12,7 +12,10 @@ final class PartitionCore: Sendable {
     let index: Int
     let clock: any Clock
     let followers = Followers()
-    let keys = KeyIndex()
+    let keyIndex = KeyIndex()
+    let newestOffsets = NewestOffsets()
+    /// Held from the check of a key to the append that rests on it.
+    let conditionalAppend = Mutex<Void>(())
     /// Of the store.
     let transactions: StoreTransactions
     /// Set when the topic is deleted or the store closed; calls then fail with it.
@@ -31,6 +34,7 @@ final class PartitionCore: Sendable {
     func finish(_ error: LogStoreError) {
         end.withLock { $0 = $0 ?? error }
         followers.wake()
+        keyIndex.close()
     }
 
     /// What `finish` was given; nil while the partition is in use.
@@ -90,7 +94,27 @@ final class PartitionCore: Sendable {
         }
         let batches = try BatchEncoder(settings, topic: topic, now: now)
             .encodeSplittingIfNeeded(records, at: indices)
+        if settings.indexesKeys {
+            keyIndex.prepareToAppend(
+                batches, records: indices?.count ?? records.count, settings, in: self)
+        }
         let offsets = try writeBetweenTransactions(batches, expected: expected)
+        return Appended(partition: index, offsets: offsets, timestamp: now.rawValue)
+    }
+
+    /// As `append`, for records of one key, and only if that key is still at `version`.
+    func append(
+        _ records: [NewRecord], _ settings: TopicSettings, ifUnchanged version: KeyVersion
+    ) throws(LogStoreError) -> Appended {
+        let now = clock.wall()
+        if records.isEmpty {
+            try requireUnchanged([version], isIndexed: settings.indexesKeys)
+            let end = version.endOffset
+            return Appended(partition: index, offsets: end..<end, timestamp: now.rawValue)
+        }
+        let batches = try BatchEncoder(settings, topic: topic, now: now)
+            .encodeSplittingIfNeeded(version.keyed(records), at: nil)
+        let offsets = try write(batches, ifUnchanged: version, isIndexed: settings.indexesKeys)
         return Appended(partition: index, offsets: offsets, timestamp: now.rawValue)
     }
 

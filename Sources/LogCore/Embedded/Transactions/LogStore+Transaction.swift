@@ -12,7 +12,7 @@ extension LogStore {
     ///
     /// The body only gathers what is to be done. It may read, and take its time: it keeps nobody waiting,
     /// and what it reads is not yet changed by the transaction itself. Where it must not have changed by
-    /// others either, give `expectedEndOffset`. While the transaction is then being synced, whoever else
+    /// others either, give `expectedEndOffset` or `ifUnchanged`. While the transaction is then being synced, whoever else
     /// appends to its partitions waits.
     ///
     /// In each partition the end of a transaction takes one offset more, which no reader is given.

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import Synchronization
 
 /// Writing batches beside transactions and within them, and how far readers see.
 extension PartitionCore {
@@ -28,6 +29,49 @@ extension PartitionCore {
         try calling { () throws(LogError) in
             try log.write(batch, expected: expected, standingAside: false, followers)
         }
+    }
+
+    /// Writes a batch after the last record if the key of `version` is unchanged.
+    ///
+    /// It checks the key and then writes unless the log has grown. If other writers keep getting in
+    /// between, it makes them wait, as a transaction does.
+    func write(
+        _ batch: Bytes, ifUnchanged version: KeyVersion, isIndexed: Bool
+    ) throws(LogStoreError) -> Range<Int64> {
+        let offsets = try conditionalAppend.withLock { (_) throws(LogStoreError) -> Range<Int64>? in
+            for _ in 0..<3 {
+                let end = try stableEnd
+                try requireUnchanged([version], isIndexed: isIndexed)
+                do throws(LogError) {
+                    return try log.write(batch, expected: end, standingAside: true, followers)
+                } catch {
+                    if case .transactionUnderWay = error { return nil }
+                    guard case .unexpectedEndOffset = error else { throw translate(error) }
+                }
+            }
+            return nil
+        }
+        if let offsets { return offsets }
+        return try transactions.between { () throws(LogStoreError) in
+            log.isEndHeld.store(true, ordering: .sequentiallyConsistent)
+            defer { log.isEndHeld.store(false, ordering: .sequentiallyConsistent) }
+            try requireUnchangedAtHeldEnd([version], isIndexed: isIndexed)
+            return try write(batch)
+        }
+    }
+
+    /// As `requireUnchanged`, and no record is hidden from the check.
+    ///
+    /// - Precondition: the log's end is held, and no marker is owed.
+    func requireUnchangedAtHeldEnd(_ versions: [KeyVersion], isIndexed: Bool) throws(LogStoreError) {
+        let stable = try stableEnd
+        guard try stable == endOffset else {
+            throw .io(
+                path: log.directoryPath,
+                reason: "cannot check a key in \(log.topicPartition): a transaction has been left "
+                    + "open at offset \(stable)")
+        }
+        try requireUnchanged(versions, isIndexed: isIndexed)
     }
 
     /// The offset at which readers stop: the end, or where a transaction begins that has not ended.

@@ -25,7 +25,7 @@ internal import Synchronization
 ///
 /// Invariants:
 /// - One group of transactions is committed at a time. Whoever else appends to one of their partitions
-///   (also one whose end they only expect), or moves a cursor, waits for the end. So a partition has one open
+///   (also one whose end or keys they only expect), or moves a cursor, waits for the end. So a partition has one open
 ///   transaction at most, nothing comes after it, and a batch that came after it proves that it was synced as a whole.
 /// - While markers are written, whoever reads waits. So nobody sees a part of a transaction.
 ///
@@ -111,12 +111,10 @@ final class StoreTransactions: Sendable {
     private func nextGroup() -> [PendingTransaction] {
         queue.withLock { queue in
             var size = 0
-            var written: Set<ObjectIdentifier> = []
+            var writes = GroupWrites()
             let end = queue.firstIndex { transaction in
                 size += transaction.size
-                if size > Self.groupLimit || transaction.rests(on: written) { return true }
-                written.formUnion(transaction.written)
-                return false
+                return size > Self.groupLimit || !writes.admit(transaction)
             }
             let group = Array(queue.prefix(max(end ?? queue.count, 1)))
             queue.removeFirst(group.count)
@@ -128,6 +126,13 @@ final class StoreTransactions: Sendable {
         _ waiting: [PendingTransaction], _ progress: inout Progress, _ cursors: CursorTable,
         _ directory: LogDirectory
     ) {
+        do throws(LogStoreError) {
+            // Before conditions are checked: a marker that is owed hides the records before it.
+            try Self.settle(&progress)
+        } catch {
+            for transaction in waiting { transaction.finish(error) }
+            return
+        }
         for transaction in waiting { transaction.holdEnds(true) }
         defer { for transaction in waiting { transaction.holdEnds(false) } }
         let group = waiting.filter { $0.isStillWanted() }
@@ -146,7 +151,6 @@ final class StoreTransactions: Sendable {
         _ group: [PendingTransaction], _ progress: inout Progress, _ cursors: CursorTable,
         _ directory: LogDirectory
     ) throws(LogStoreError) {
-        try Self.settle(&progress)
         if !progress.isNoted {
             try directory.noteStoreTransactions()
             progress.isNoted = true

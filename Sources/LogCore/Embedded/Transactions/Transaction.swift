@@ -13,6 +13,7 @@ public struct Transaction: Sendable {
         let topic: TopicCore
         var records: [NewRecord] = []
         var expectedEnd: Int64?
+        var expectedKeys: [KeyVersion] = []
     }
 
     let store: LogStore
@@ -66,6 +67,44 @@ public struct Transaction: Sendable {
     public mutating func append(
         _ records: [NewRecord], to partition: LogPartition, expectedEndOffset: Int64? = nil
     ) throws {
+        let place = try place(of: partition)
+        parts[place].records += records
+        if let expectedEndOffset { parts[place].expectedEnd = expectedEndOffset }
+    }
+
+    /// Appends one record with the key of `version`. As the form for several.
+    public mutating func append(
+        _ value: RecordBytes?, headers: [LogHeader] = [], timestamp: Int64? = nil, to topic: Topic,
+        ifUnchanged version: KeyVersion
+    ) throws {
+        let record = NewRecord(value, key: version.key, headers: headers, timestamp: timestamp)
+        try append([record], to: topic, ifUnchanged: version)
+    }
+
+    /// Appends records of one key to the partition of that key. Records without a key get it.
+    ///
+    /// - Parameter version: where the key has to be when the transaction is committed, not counting the
+    ///   transaction's own records. Otherwise `transaction` throws `unexpectedEndOffset`. That holds
+    ///   if `records` is empty, too.
+    /// - Throws: `unknownTopic` for a topic of another store; `invalidSettings` for a record of another key.
+    public mutating func append(
+        _ records: [NewRecord], to topic: Topic, ifUnchanged version: KeyVersion
+    ) throws {
+        try append(records, to: topic.partition(forKey: version.key), ifUnchanged: version)
+    }
+
+    /// As the form for a topic, in one partition.
+    public mutating func append(
+        _ records: [NewRecord], to partition: LogPartition, ifUnchanged version: KeyVersion
+    ) throws {
+        let records = try version.keyed(records)
+        let place = try place(of: partition)
+        parts[place].records += records
+        parts[place].expectedKeys.append(version)
+    }
+
+    /// The partition's place in `parts`, which is added if need be.
+    private mutating func place(of partition: LogPartition) throws -> Int {
         guard partition.topic.store === store else {
             throw LogStoreError.unknownTopic(partition.topic.name)
         }
@@ -75,8 +114,7 @@ public struct Transaction: Sendable {
             places[id] = place
             parts.append(Part(partition: partition.core, topic: partition.topic.core))
         }
-        parts[place].records += records
-        if let expectedEndOffset { parts[place].expectedEnd = expectedEndOffset }
+        return place
     }
 
     // MARK: Moving cursors
@@ -131,11 +169,16 @@ public struct Transaction: Sendable {
 
 extension Transaction.Part {
     fileprivate func packed() throws(LogStoreError) -> PendingTransaction.Part {
+        let settings = topic.settings
         var batch: Bytes?
-        if !records.isEmpty {
-            batch = try partition.batch(records, topic.settings, isTransactional: true)
+        if !records.isEmpty { batch = try partition.batch(records, settings, isTransactional: true) }
+        if let batch, settings.indexesKeys {
+            partition.keyIndex.prepareToAppend(batch, records: records.count, settings, in: partition)
         }
+        // Now, too: whatever the index has yet to read is then not read while others wait.
+        try partition.requireUnchanged(expectedKeys, isIndexed: settings.indexesKeys)
         return PendingTransaction.Part(
-            partition: partition, batch: batch, expectedEnd: expectedEnd)
+            partition: partition, batch: batch, records: records, expectedEnd: expectedEnd,
+            expectedKeys: expectedKeys, isIndexed: settings.indexesKeys)
     }
 }

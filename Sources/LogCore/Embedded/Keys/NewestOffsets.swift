@@ -1,12 +1,13 @@
 internal import ApusPrimitives
 internal import Synchronization
 
-/// Where in a partition the newest record of each key is. Made when first asked, by reading the
-/// partition once; from then on each question reads only what was appended since the last.
+/// Where the newest record of each key is, in a partition without a `KeyIndex`. Made in memory when
+/// first asked, by reading the partition once; from then on each question reads only what was appended
+/// since the last.
 ///
 /// Bound: `limit` keys, at about 32 bytes each, whatever their length. A partition with more keys
 /// has no index, and each question reads all of it.
-final class KeyIndex: Sendable {
+final class NewestOffsets: Sendable {
     static let limit = 1_000_000
 
     private enum State {
@@ -43,13 +44,13 @@ final class KeyIndex: Sendable {
             try Self.find(key, partition, &state)
         }
         guard let offset = found else { return nil }
-        guard let offset = offset.exactly else { return try Self.scan(for: key, partition) }
+        guard let offset = offset.exactly else { return try partition.scanForNewest(key, in: 0..<Int64.max) }
         do throws(LogStoreError) {
             let record = try partition.read(from: offset, maxBytes: 1, maxRecords: 1).records.first
             // Compaction or retention may have removed it; what is there now is of another key.
             guard let record, record.offset == offset else { return nil }
             // Two keys with one hash: the index knows only the later one.
-            return record.key == key ? record : try Self.scan(for: key, partition)
+            return record.key == key ? record : try partition.scanForNewest(key, in: 0..<Int64.max)
         } catch .offsetOutOfRange {
             return nil
         } catch {
@@ -89,17 +90,5 @@ final class KeyIndex: Sendable {
         }
         if offsets.count > limit { return .anywhere }
         return offsets[key.hashValue].map { .offset($0) }
-    }
-
-    private static func scan(
-        for key: RecordBytes, _ partition: PartitionCore
-    ) throws(LogStoreError) -> LogRecord? {
-        var puller = RecordPuller([partition], from: .position(.earliest), stopsAtEnd: true)
-        var newest: LogRecord?
-        while true {
-            let records = try puller.pull()
-            if records.isEmpty { return newest }
-            newest = records.last { $0.key == key } ?? newest
-        }
     }
 }
