@@ -40,6 +40,18 @@ struct TopicTableTests {
         #expect(table.count == 3)
     }
 
+    @Test("it reads partitions that are added, and keys that have moved have their new values")
+    func addedPartitions() throws {
+        let topic = try topic(partitions: 3)
+        let keys = (0..<30).map { RecordBytes("key-\($0)") }
+        try topic.append(keys.map { NewRecord("old", key: $0) })
+        let table = try topic.table()
+        try topic.addPartitions(upTo: 4, movingKeys: true)
+        try topic.append(keys.map { NewRecord("new", key: $0) })
+        #expect(try table.refresh().count == 30 && Set(table.snapshot.values) == ["new"])
+        #expect(try topic.table().snapshot == table.snapshot)
+    }
+
     @Test("keys whose records were deleted leave it")
     func retention() throws {
         let topic = try topic()

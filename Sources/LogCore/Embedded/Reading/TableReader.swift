@@ -32,29 +32,28 @@ struct TableReader: Sendable {
     /// After a throw the reader is of no use: keep a copy.
     mutating func readChanges(of topic: TopicCore) throws(LogStoreError) -> Changes {
         if let missing = topic.firstMissing { throw missing }
-        let (partitions, settings) = (topic.present, topic.settings)
+        let isCompacted = topic.settings.cleanup != .delete
         var changes = Changes()
-        var ends = try PartitionCore.stableEnds(partitions)
-        while true {
-            var isSettled = true
+        var (partitions, ends): ([PartitionCore], [Int64]) = ([], [])
+        var isSettled = false
+        while !isSettled {
+            partitions = topic.present
+            let latest = try PartitionCore.stableEnds(partitions)
+            if latest == ends { break }
+            ends = latest
+            isSettled = topic.partitionCount == partitions.count
             for (partition, end) in zip(partitions, ends) {
-                try read(partition, upTo: end, settings, into: &changes)
+                try read(partition, of: topic, upTo: end, into: &changes)
                 // Compaction may have removed a record below the end for a newer one after it.
-                if settings.cleanup != .delete, try partition.bounds.activeStart > end {
-                    isSettled = false
-                }
+                if isCompacted, try partition.bounds.activeStart > end { isSettled = false }
             }
-            if isSettled { break }
-            let later = try PartitionCore.stableEnds(partitions)
-            if later == ends { break }
-            ends = later
         }
         for partition in partitions { try noteStart(of: partition, in: &changes) }
         return changes
     }
 
     private mutating func read(
-        _ partition: PartitionCore, upTo end: Int64, _ settings: TopicSettings,
+        _ partition: PartitionCore, of topic: TopicCore, upTo end: Int64,
         into changes: inout Changes
     ) throws(LogStoreError) {
         func beginning() -> Place {
@@ -63,7 +62,7 @@ struct TableReader: Sendable {
         var place = places[partition.index] ?? beginning()
         while place.next < end {
             let chunk = try partition.readRetained(from: place.next)
-            if Self.mayMissDeletion(&place, partition, settings) {
+            if Self.mayMissDeletion(&place, partition, topic.settings) {
                 place = beginning()
                 changes.rows = changes.rows.filter { $0.value.partition != partition.index }
                 changes.goneBelow[partition.index] = .max
@@ -71,6 +70,12 @@ struct TableReader: Sendable {
             }
             for record in chunk.records where record.offset < end {
                 guard let key = record.key else { continue }
+                // A key that has moved to another partition has its newer records there.
+                if let other = changes.rows[key]?.partition, other != partition.index,
+                    other == topic.defaultPartition(of: key)
+                {
+                    continue
+                }
                 changes.rows[key.detached()] = Row(
                     value: record.value?.detached(), partition: partition.index,
                     offset: record.offset)

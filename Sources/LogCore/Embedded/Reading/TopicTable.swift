@@ -10,7 +10,8 @@ internal import Synchronization
 /// append to one partition, all records or none. It moves on only in `refresh` and `follow`.
 ///
 /// A key is absent if its newest record has no value, or if retention has deleted that record. Records
-/// without a key are ignored. All records of a key must be in one partition, as they are by default.
+/// without a key are ignored. Keep each key in one partition, as is the default: if one refresh finds
+/// a key in several, the partition that the key goes to by default wins.
 ///
 /// Bound: a copy of each key and its value.
 public final class TopicTable: Sendable {
