@@ -13,7 +13,8 @@ struct KeyConditionTests {
     private func topic(isIndexed: Bool = true) throws -> Topic {
         var settings = TopicSettings.keyed(segmentBytes: 16_384)
         settings.indexesKeys = isIndexed
-        return try LogStore.open(scene.path, world: scene.world).createTopic("t", settings: settings)
+        return try LogStore.open(scene.path, world: scene.world).createTopic(
+            "t", settings: settings)
     }
 
     @Test("only a record of that key makes it fail", arguments: [true, false])
@@ -31,7 +32,9 @@ struct KeyConditionTests {
         #expect(storeError { try topic.append([NewRecord](), ifUnchanged: version) } == conflict)
         #expect(
             storeError {
-                try topic.store.transaction { try $0.append("late", to: topic, ifUnchanged: version) }
+                try topic.store.transaction {
+                    try $0.append("late", to: topic, ifUnchanged: version)
+                }
             } == conflict)
         #expect(try topic.history(forKey: "ann").records.map(\.value) == ["opened", "a", "b"])
     }
@@ -116,7 +119,8 @@ struct KeyConditionTests {
                 tasks.addTask {
                     var retries = 0
                     for _ in 0..<commands {
-                        retries += try await Self.count(key(task), in: topic, inTransaction: task < 4)
+                        retries += try await Self.count(
+                            key(task), in: topic, inTransaction: task < 4)
                         try await topic.append("noise", key: "nobody")
                     }
                     return retries

@@ -78,7 +78,8 @@ struct KeyIndexTests {
         #expect(try partition.keyRuns.count <= 9)
         let hot = try partition.history(forKey: "hot").records
         #expect(hot.map(\.offset) == Array(stride(from: 0, to: 10_000, by: 2)))
-        #expect(try partition.history(forKey: "hot", from: 4321, maxRecords: 1).records == [hot[2161]])
+        #expect(
+            try partition.history(forKey: "hot", from: 4321, maxRecords: 1).records == [hot[2161]])
         for number in stride(from: Int64(1), to: 1000, by: 2) {
             let offsets = try partition.history(forKey: "key-\(number)").records.map(\.offset)
             #expect(offsets == Array(stride(from: number, to: 10_000, by: 1000)))
@@ -173,7 +174,8 @@ struct KeyIndexTests {
             try store.transaction { try $0.append("\(round)", key: "k1", to: partition) }
         }
         try partition.appendUncommitted(NewRecord("open", key: "k1"), isAborted: false)
-        #expect(try partition.history(forKey: "k1").records.map(\.value) == (0..<20).map { "\($0)" })
+        #expect(
+            try partition.history(forKey: "k1").records.map(\.value) == (0..<20).map { "\($0)" })
         try partition.core.log.endStoreTransaction(.commit)
         #expect(try partition.newestValue(forKey: "k1") == "open")
         try partition.expectHistoriesMatchLog()
@@ -201,7 +203,9 @@ struct KeyIndexTests {
         // Equal records: after compaction another one lies exactly where each was.
         for number in 0..<400 { try partition.append("same", key: "k\(number % 7)") }
         func indexSize() throws -> Int {
-            try partition.keyRuns.reduce(0) { try $0 + (PosixFileSystem().attributes($1)?.size ?? 0) }
+            try partition.keyRuns.reduce(0) {
+                try $0 + (PosixFileSystem().attributes($1)?.size ?? 0)
+            }
         }
         let before = try indexSize()
         try partition.append("last", key: "k0", durability: .synced)
@@ -246,7 +250,9 @@ struct KeyIndexTests {
         try partition.expectHistoriesMatchLog()
         #expect(try partition.keyRuns.isEmpty && scene.lines.count("cannot grow") == 1)
         #expect(
-            storeError { try partition.append([NewRecord("x")], ifUnchanged: KeyVersion(key: "k3")) }
+            storeError {
+                try partition.append([NewRecord("x")], ifUnchanged: KeyVersion(key: "k3"))
+            }
                 == .unexpectedEndOffset(expected: 0, actual: 200))
         scene.faults.plan.withLock { $0.room = nil }
         try partition.expectHistoriesMatchLog()

@@ -125,6 +125,14 @@ struct TopicTableTests {
         try await following.value
     }
 
+    @Test("following ends when the store begins to close, while its logs are still open")
+    func closing() async throws {
+        let topic = try topic()
+        let table = try await topic.table()
+        topic.core.finish(.closed)
+        await #expect(throws: LogStoreError.closed) { try await table.refresh() }
+    }
+
     @Test("following ends when its task is cancelled")
     func cancel() async throws {
         let topic = try topic()

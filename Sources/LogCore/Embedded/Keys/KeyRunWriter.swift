@@ -46,7 +46,8 @@ struct KeyRunWriter {
     {
         var summary = runs[runs.count - 1].summary
         // The summary must not claim what is left out: a power cut can bring deleted records back.
-        let start = min(max(start, runs[0].summary.offsets.lowerBound), summary.offsets.upperBound - 1)
+        let start = min(
+            max(start, runs[0].summary.offsets.lowerBound), summary.offsets.upperBound - 1)
         summary.offsets = start..<summary.offsets.upperBound
         let total = runs.reduce(0) { $0 + $1.count }
         return try write(summary, limit: total, beside: partition.log) { writer in

@@ -44,7 +44,9 @@ final class NewestOffsets: Sendable {
             try Self.find(key, partition, &state)
         }
         guard let offset = found else { return nil }
-        guard let offset = offset.exactly else { return try partition.scanForNewest(key, in: 0..<Int64.max) }
+        guard let offset = offset.exactly else {
+            return try partition.scanForNewest(key, in: 0..<Int64.max)
+        }
         do throws(LogStoreError) {
             let record = try partition.read(from: offset, maxBytes: 1, maxRecords: 1).records.first
             // Compaction or retention may have removed it; what is there now is of another key.

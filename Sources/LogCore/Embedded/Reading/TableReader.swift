@@ -59,6 +59,8 @@ struct TableReader: Sendable {
         func beginning() -> Place {
             Place(cleanedUpTo: partition.log.cleanedUpTo, wasCurrent: partition.clock.monotonic())
         }
+        // Followers are woken for this before the log itself is closed.
+        if let ending = partition.ending { throw ending }
         var place = places[partition.index] ?? beginning()
         while place.next < end {
             let chunk = try partition.readRetained(from: place.next)

@@ -63,7 +63,8 @@ extension PartitionCore {
     /// As `requireUnchanged`, and no record is hidden from the check.
     ///
     /// - Precondition: the log's end is held, and no marker is owed.
-    func requireUnchangedAtHeldEnd(_ versions: [KeyVersion], isIndexed: Bool) throws(LogStoreError) {
+    func requireUnchangedAtHeldEnd(_ versions: [KeyVersion], isIndexed: Bool) throws(LogStoreError)
+    {
         let stable = try stableEnd
         guard try stable == endOffset else {
             throw .io(

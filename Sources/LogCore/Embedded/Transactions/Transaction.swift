@@ -171,9 +171,12 @@ extension Transaction.Part {
     fileprivate func packed() throws(LogStoreError) -> PendingTransaction.Part {
         let settings = topic.settings
         var batch: Bytes?
-        if !records.isEmpty { batch = try partition.batch(records, settings, isTransactional: true) }
+        if !records.isEmpty {
+            batch = try partition.batch(records, settings, isTransactional: true)
+        }
         if let batch, settings.indexesKeys {
-            partition.keyIndex.prepareToAppend(batch, records: records.count, settings, in: partition)
+            partition.keyIndex.prepareToAppend(
+                batch, records: records.count, settings, in: partition)
         }
         // Now, too: whatever the index has yet to read is then not read while others wait.
         try partition.requireUnchanged(expectedKeys, isIndexed: settings.indexesKeys)
