@@ -14,10 +14,16 @@ let package = Package(
                 .product(name: "LogCore", package: "apus"),
             ]),
         .executableTarget(
+            name: "Receipts",
+            dependencies: [
+                .product(name: "LogCore", package: "apus"),
+                .product(name: "ApusJSON", package: "apus"),
+            ]),
+        .executableTarget(
             name: "Invoicing",
             dependencies: [
                 .product(name: "ApusClient", package: "apus"),
-                .product(name: "ApusClientJSON", package: "apus"),
+                .product(name: "ApusJSON", package: "apus"),
             ]),
         .executableTarget(
             name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),

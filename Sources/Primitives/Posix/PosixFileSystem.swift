@@ -9,6 +9,9 @@ extension FileError {
 
     /// The code of a full disk.
     package static var noSpace: CInt { ENOSPC }
+    static var missing: CInt { ENOENT }
+    static var exists: CInt { EEXIST }
+    static var notEmpty: CInt { ENOTEMPTY }
     public var isNoSpace: Bool { code == ENOSPC || code == EDQUOT }
     public var isMissing: Bool { code == ENOENT }
     /// The file is there, and its content cannot be had: the device does not read it, or its size
@@ -107,6 +110,13 @@ public struct PosixFileSystem: FileSystem {
         guard unsafe Glibc.rename(path, target) == 0 else {
             throw .last("rename to \(target)", path)
         }
+    }
+
+    public func link(_ path: String, to target: String) throws(FileError) -> Bool {
+        if unsafe Glibc.link(path, target) == 0 { return true }
+        let error = FileError.last("link to \(target)", path)
+        if [EXDEV, EPERM, EMLINK, EOPNOTSUPP, ENOSYS].contains(error.code) { return false }
+        throw error
     }
 
     public func setModified(_ path: String, to time: Timestamp) throws(FileError) {
