@@ -55,8 +55,13 @@ extension Partition {
         logStart: Offset
     ) throws(Refusal) -> Bool {
         let whole = try Self.wholeBatches(of: records, upTo: generation.leaderEpoch)
+        let checksEarly = isSabotaged("epochOutsideLock")
+        if checksEarly {
+            try withState { (state) throws(Refusal) in try requireFollowing(in: generation, &state)
+            }
+        }
         return try perform { (state, wakeups) throws(Refusal) in
-            try requireFollowing(in: generation, &state)
+            if !checksEarly { try requireFollowing(in: generation, &state) }
             let log = state.log
             do throws(LogError) {
                 let before = try log.logEndOffset

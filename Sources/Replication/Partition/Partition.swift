@@ -213,6 +213,7 @@ package final class Partition: Sendable {
         perform { state, wakeups in
             state.log = new
             step(.moveEnded, &state, &wakeups)
+            if isSabotaged("verificationLostInMove") { state.verifications = Verifications() }
         }
         return true
     }

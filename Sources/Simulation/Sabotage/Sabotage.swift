@@ -120,6 +120,10 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case decisionAfterLeadership
     /// A coordinator whose partition could not be read never tries again.
     case unreadCoordinator
+    /// A follower checks its leader epoch in one hold of the lock, and appends in the next.
+    case epochOutsideLock
+    /// A move to another directory forgets the transactions that are being verified. `TransactionSeed` finds it.
+    case verificationLostInMove
 
     // Work, see `isOfWork`
     /// All background jobs share two threads.
@@ -148,12 +152,12 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
-    /// An interleaved `ClusterSeed` finds it.
+    /// An interleaved run finds it.
     package var isRace: Bool {
         switch self {
         case .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
-            .ignoredSuccessor,
-            .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
+            .ignoredSuccessor, .droppedProposal, .lateTopicForShard, .decisionAfterLeadership,
+            .unreadCoordinator, .epochOutsideLock, .verificationLostInMove:
             true
         default: false
         }

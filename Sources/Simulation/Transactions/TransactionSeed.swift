@@ -41,6 +41,7 @@ package final class TransactionSeed: NodesSeed {
         seed: UInt64, sabotage: Sabotage = .none, isInterleaved: Bool = false,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
+        let isInterleaved = isInterleaved || sabotage.isRace
         var random = SeededRandom(seed: seed)
         let session = [1000, 3000, 9000][random.below(3)]
         let isAlone = seed % 5 == 0 && sabotage == .none
