@@ -250,6 +250,8 @@ final class Faults: Sendable {
         var onDiskWait: (@Sendable (String) -> Void)?
         /// Called before a file is read.
         var onRead: (@Sendable () -> Void)?
+        /// The one read that fails, by its number in `reads`.
+        var failingRead: Int?
     }
     let plan = Mutex(Plan())
     let syncs = Atomic<Int>(0)
@@ -378,7 +380,10 @@ final class FaultyFile: File {
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) throws(FileError)
         -> Int
     {
-        faults.reads.add(1, ordering: .relaxed)
+        let number = faults.reads.add(1, ordering: .relaxed).newValue
+        if faults.plan.withLock({ $0.failingRead == number }) {
+            throw FileError(operation: "read", path: path, code: EIO)
+        }
         HeldLocks.asAnotherThread { faults.plan.withLock { $0.onRead }?() }
         return unsafe try inner.read(into: buffer, at: position)
     }

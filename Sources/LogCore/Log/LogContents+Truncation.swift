@@ -74,8 +74,24 @@ extension LogContents {
     /// resets `isBeingCut`.
     ///
     /// The caller has lowered the recovery point, on disk too, to at most `cut.lastBatchEnd`.
+    ///
+    /// Even a read that fails takes the directory offline: the log's end and its producers would no longer
+    /// match its files. Recovery finishes the truncation.
     mutating func truncate(
         at cut: LogCut, now: Timestamp, _ configuration: LogConfiguration
+    ) throws(LogError) -> UnfinishedCut {
+        do throws(LogError) {
+            return try apply(cut, now: now, configuration)
+        } catch .io(let error) {
+            throw context.fail(error)
+        } catch .corrupt(let file, let position, let reason) {
+            let operation = "read the batch at position \(position) (\(reason))"
+            throw context.fail(FileError(operation: operation, path: file, code: FileError.badData))
+        }
+    }
+
+    private mutating func apply(
+        _ cut: LogCut, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> UnfinishedCut {
         isBeingCut = true
         cutCount += 1

@@ -9,6 +9,8 @@ extension FileError {
 
     /// The code of a full disk.
     package static var noSpace: CInt { ENOSPC }
+    /// The code of content that cannot be used.
+    package static var badData: CInt { EBADMSG }
     static var missing: CInt { ENOENT }
     static var exists: CInt { EEXIST }
     static var notEmpty: CInt { ENOTEMPTY }
