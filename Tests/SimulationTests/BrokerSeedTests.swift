@@ -39,7 +39,7 @@ struct BrokerSeedTests {
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
             .uncommittedReads, .offsetsOutside,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
-            .ignoredSuccessor,
+            .ignoredSuccessor, .epochOutsideLock, .verificationLostInMove,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             nil
         case .skippedSync: (changed, 12)
