@@ -53,6 +53,8 @@ package final class ClusterFounder: Sendable {
     /// Calls `done` when it is decided. From any thread.
     package func start(_ done: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
+            // Another controller's question may have set the machine going.
+            if decision != nil { return done() }
             state.done = done
             step(.timePassed)
         }
