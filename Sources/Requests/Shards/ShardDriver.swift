@@ -158,7 +158,8 @@ extension ShardDriver where Shard: ~Copyable {
 
 extension ShardDriver where Shard: ~Copyable {
     private var now: ShardTime {
-        lastStep = max(lastStep, steps.now)
+        // Not the loop's time: a turn that stalls may have begun before the request was sent.
+        lastStep = max(lastStep, world.clock.monotonic())
         return ShardTime(monotonic: lastStep, wall: world.clock.wall())
     }
 
