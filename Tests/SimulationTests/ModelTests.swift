@@ -12,6 +12,15 @@ struct ModelTests {
         #expect(round.trace.count == ModelRound.operations)
     }
 
+    @Test(
+        "a store's follower, backups and key indexes agree with what was committed",
+        arguments: 1...4 as ClosedRange<UInt64>)
+    func store(seed: UInt64) throws {
+        let round = StoreRound(seed: seed)
+        try round.run()
+        #expect(round.trace.count > StoreRound.operations)
+    }
+
     /// Open transactions and producers that a start forgot, or remembered too long, after
     /// retention and cleaning.
     @Test("seeds that found a difference find none", arguments: [555, 9735] as [UInt64])

@@ -235,6 +235,25 @@ package final class SimulatedDisk: FileSystem {
         }
     }
 
+    /// Hard links do not reach into this directory, as if it were another file system.
+    static let mountPoint = "/mnt"
+
+    package func link(_ path: String, to target: String) throws(FileError) -> Bool {
+        try change("link to \(target)", path) { (core) throws(Refusal) in
+            guard case .file(let id) = core.state.node(path),
+                let (directory, name) = core.state.place(target)
+            else { throw Refusal(code: ENOENT) }
+            guard core.state.node(target) == nil else { throw Refusal(code: EEXIST) }
+            // Without durability a file is forgotten as soon as it loses a name.
+            guard core.state.tracksDurability,
+                path.hasPrefix(Self.mountPoint) == target.hasPrefix(Self.mountPoint)
+            else { return false }
+            try core.begin("link to \(target)", path)
+            core.state.change(directory: directory, .link(name, .file(id)))
+            return true
+        }
+    }
+
     package func remove(_ path: String) throws(FileError) {
         try change("remove", path) { (core) throws(Refusal) in
             guard let (directory, name) = core.state.place(path),

@@ -24,7 +24,8 @@ final class CutRecorder: Sendable {
         state.withLock { change(&$0.ledger) }
     }
 
-    func record() { state.withLock { $0.isRecording = true } }
+    /// Forgets the moments so far, and keeps those from here on.
+    func record() { state.withLock { ($0.isRecording, $0.cuts) = (true, []) } }
 
     /// Called before each change of the disk, and once at the end.
     func note(_ disk: DiskState) {

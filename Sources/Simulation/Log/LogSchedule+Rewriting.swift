@@ -102,6 +102,18 @@ extension LogSchedule {
         ) { scene throws(Violation) in
             try scene.runTransactionsOnFullDisk()
         },
+        LogSchedule("store-housekeeping", "a store's retention, compaction and key indexes") {
+            scene throws(Violation) in
+            try scene.runHousekeeping()
+        },
+        LogSchedule("backup", "backups that link closed segments, each replacing the last") {
+            scene throws(Violation) in
+            try scene.runBackups(to: "/backup")
+        },
+        LogSchedule("backup-copying", "the same on another file system") {
+            scene throws(Violation) in
+            try scene.runBackups(to: SimulatedDisk.mountPoint + "/backup")
+        },
     ]
 }
 

@@ -15,6 +15,8 @@ struct StoreLedger: Sendable {
     var transactions: [StoreTransaction] = []
     /// One of these may have been committed after them.
     var possible: [StoreTransaction] = []
+    /// Where the backup is, and what it may hold; nil stands for none.
+    var backup: (path: String, allowed: [StoreContents?])?
 }
 
 /// A transaction over three partitions, which moves a cursor, too.
@@ -66,7 +68,7 @@ struct ObservedStore: Equatable {
     /// - Throws: where a transaction is in some partitions only.
     private static func transactions(in store: LogStore) throws -> [String] {
         var all: [[String]] = []
-        for topic in store.topics() where topic.name != StoreScene.topic {
+        for topic in store.topics() where StoreScene.transactionTopics.contains(topic.name) {
             for partition in topic.partitions {
                 var values: [String] = []
                 var reader = partition.reader()

@@ -4,9 +4,10 @@ internal import LogCore
 /// Transactions over three partitions of two topics, each of which moves a cursor in the first topic.
 extension StoreScene {
     static let transactionCursor = "transactions"
+    static let transactionTopics = ["u", "v"]
 
     var hasTransactions: Bool {
-        store?.topics().contains { $0.name != Self.topic } ?? false
+        store?.topics().contains { Self.transactionTopics.contains($0.name) } ?? false
     }
 
     func makeTransactional() throws(Violation) {
@@ -45,7 +46,7 @@ extension StoreScene {
         let cursor = try store.cursor(named: Self.transactionCursor)
         let last = try topic.partition(0).read(from: .offset(new.position - 1))
         try store.transaction { transaction in
-            for topic in store.topics() where topic.name != Self.topic {
+            for topic in store.topics() where Self.transactionTopics.contains(topic.name) {
                 for partition in topic.partitions {
                     try transaction.append([NewRecord(RecordBytes(new.value))], to: partition)
                 }

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import LogCore
+internal import Synchronization
 
 /// A program that uses the embedding face on a simulated disk, by the forms that block: one topic,
 /// its settings, and cursors in it. As `LogScene`, it writes down what it was promised, and after
@@ -7,7 +8,14 @@ internal import LogCore
 final class StoreScene {
     static let topic = "t"
 
-    private(set) var disk: SimulatedDisk
+    /// The disk of the present start, for a follower that outlives it.
+    final class Mounted: Sendable {
+        fileprivate let current = Mutex(SimulatedDisk())
+        var disk: SimulatedDisk { current.withLock { $0 } }
+    }
+
+    let mounted = Mounted()
+    var disk: SimulatedDisk { mounted.disk }
     private(set) var store: LogStore?
     private let recorder: CutRecorder
     private let clock = SimulatedClock()
@@ -27,18 +35,19 @@ final class StoreScene {
         self.seed = seed
         self.defects = defects
         self.trace = trace
-        self.disk = SimulatedDisk()
         mount(disk)
     }
 
     private func mount(_ state: DiskState) {
         store = nil
         starts += 1
-        disk = SimulatedDisk(
+        let disk = SimulatedDisk(
             state, seed: seed &+ starts, defects: defects, clock: clock, trace: trace,
             observe: { [recorder] in recorder.note($0) })
+        mounted.current.withLock { $0 = disk }
     }
 
+    /// Only the moments from here on are tried.
     func record() { recorder.record() }
 
     var cuts: [Cut] {
@@ -65,16 +74,18 @@ final class StoreScene {
         let world = SimulatedWorld(
             disk: disk, clock: clock, seed: seed &* 1000 &+ starts, log: trace ?? SilentLog()
         ).world
-        var options = LogStore.Options()
-        options.housekeepingInterval = nil
         let cursors = ledger.positions.keys.sorted()
         let (opened, observed) = try call("opening") {
-            let opened = try LogStore.open(LogScene.path, options: options, world: world)
+            let opened = try LogStore.open(LogScene.path, on: world)
+            let damage = opened.recovery.findings.filter(\.isDamage)
+            try require(damage.isEmpty, "it reports \(damage)")
             return (opened, try ObservedStore(opened, cursors: cursors))
         }
         try observed.check(against: ledger)
         update { ledger in
+            let backup = ledger.backup
             ledger = observed.ledger
+            ledger.backup = backup
             for name in cursors where ledger.positions[name] == nil {
                 ledger.positions[name] = [nil]
             }
@@ -204,20 +215,24 @@ extension StoreScene {
         try commit("a", behind: 1)
     }
 
-    /// What one loss of power leaves: started, started again, gone on with.
+    /// What one loss of power leaves: followed, started, started again, gone on with.
     static func trial(
         _ cut: Cut, _ survival: Survival, defects: DiskDefects, trace: (any LogSink)?
     ) throws(Violation) {
         let scene = StoreScene(
             cut.disk.after(survival), ledger: cut.ledger.store ?? StoreLedger(),
             seed: UInt64(cut.change), defects: defects, trace: trace)
+        let follower = try scene.follow()
         let found = try scene.open()
+        try scene.compare(follower)
         scene.end(.nothing)
         try require(try scene.open() == found, "a second start finds something else")
         if found.topic == nil { try scene.set(settings) }
         try scene.append(2)
         try scene.commit("a")
         if scene.hasTransactions { try scene.transact() }
+        try scene.compare(follower)
+        try scene.checkBackup()
         scene.end(.nothing)
         try scene.open()
     }

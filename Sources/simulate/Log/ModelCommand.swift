@@ -3,8 +3,8 @@ internal import ApusSimulation
 internal import Dispatch
 internal import Synchronization
 
-/// Runs rounds of `ModelRound` on all cores, seed after seed, until the time is over or a log
-/// differs from its model.
+/// Runs rounds of `ModelRound` and `StoreRound` on all cores, seed after seed, until the time is over
+/// or a log differs from its model.
 struct ModelCommand {
     /// Of the first round.
     let seed: UInt64
@@ -32,7 +32,7 @@ struct ModelCommand {
         } while failures.isEmpty && clock.monotonic().milliseconds(since: start) < limit
         for failure in failures.prefix(1) { print(failure) }
         let spent = max(clock.monotonic().milliseconds(since: start), 1)
-        let operations = rounds * ModelRound.operations
+        let operations = rounds * (ModelRound.operations + StoreRound.operations)
         let verdict = failures.isEmpty ? "no difference" : "\(failures.count) rounds differ"
         print(
             "\(rounds) rounds, \(operations) operations in \(spent) ms, "
@@ -47,10 +47,13 @@ struct ModelCommand {
         let found = Mutex<[Int: String]>([:])
         DispatchQueue.concurrentPerform(iterations: count) { index in
             let round = ModelRound(seed: first &+ UInt64(index))
+            let store = StoreRound(seed: round.seed)
             do throws(Violation) {
                 try round.run()
+                try store.run()
             } catch {
-                let trace = round.trace.map { "  \($0)\n" }.joined()
+                let steps = store.trace.isEmpty ? round.trace : store.trace
+                let trace = steps.map { "  \($0)\n" }.joined()
                 found.withLock {
                     $0[index] = "simulate log --model --seed \(round.seed)\n\(trace)  \(error)"
                 }
