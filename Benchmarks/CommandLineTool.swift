@@ -8,7 +8,7 @@ enum CommandLineTool {
         SmallRequestsScenario(), StartupScenario(), IdleScenario(), LogAppendScenario(),
         DurableAppendScenario(),
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
-        RecordsScenario(), ReadScenario(), TailScenario(),
+        RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
         GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario.latency,
         ReplicationScenario.throughput, ReplicationScenario.idle, CostsScenario(),
@@ -31,9 +31,13 @@ enum CommandLineTool {
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
     static func run(_ arguments: [String]) -> CInt {
-        if arguments.first == "serve" {
+        if arguments.first == "serve" || arguments.first == KeysScenario.command {
             do throws(BenchmarkFailed) {
-                try LimitServer.run(Array(arguments.dropFirst()))
+                if arguments.first == "serve" {
+                    try LimitServer.run(Array(arguments.dropFirst()))
+                } else {
+                    try KeysScenario.runStore(Array(arguments.dropFirst()))
+                }
                 return 0
             } catch { return complain("\(error)", status: 1) }
         }

@@ -7,6 +7,7 @@ let package = Package(
     targets: [
         .executableTarget(
             name: "Orders", dependencies: [.product(name: "LogCore", package: "apus")]),
+        .executableTarget(name: "Bank", dependencies: [.product(name: "LogCore", package: "apus")]),
         .executableTarget(
             name: "Shop",
             dependencies: [

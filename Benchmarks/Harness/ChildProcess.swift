@@ -91,12 +91,12 @@ final class ChildProcess {
     }
 
     /// Resident memory in bytes.
-    var residentBytes: Double { field("VmRSS:", in: "/proc/\(pid)/status") * 1024 }
+    var residentBytes: Double { statusField("VmRSS:", in: "/proc/\(pid)/status") * 1024 }
 
     /// How often its threads gave up the processor to wait.
     var voluntarySwitches: Double {
         names("/proc/\(pid)/task").reduce(0) {
-            $0 + field("voluntary_ctxt_switches:", in: "/proc/\(pid)/task/\($1)/status")
+            $0 + statusField("voluntary_ctxt_switches:", in: "/proc/\(pid)/task/\($1)/status")
         }
     }
 
@@ -116,16 +116,16 @@ final class ChildProcess {
         }
         return names
     }
+}
 
-    /// The number after `key` in one of the system's status files; NaN if there is none.
-    private func field(_ key: String, in path: String) -> Double {
-        guard let text = readStatusFile(path) else { return .nan }
-        for line in text.split(separator: "\n") {
-            let words = line.split(whereSeparator: \.isWhitespace)
-            if words.count > 1, words[0] == key { return Double(words[1]) ?? .nan }
-        }
-        return .nan
+/// The number after `key` in one of the system's status files; NaN if there is none.
+func statusField(_ key: String, in path: String) -> Double {
+    guard let text = readStatusFile(path) else { return .nan }
+    for line in text.split(separator: "\n") {
+        let words = line.split(whereSeparator: \.isWhitespace)
+        if words.count > 1, words[0] == key { return Double(words[1]) ?? .nan }
     }
+    return .nan
 }
 
 /// The start of a file that has no size of its own, as those of `/proc`.

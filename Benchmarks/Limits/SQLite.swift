@@ -22,6 +22,8 @@ internal import Glibc
             Handle, CInt, UnsafeRawPointer?, CInt, UnsafeMutableRawPointer?
         ) -> CInt
     private typealias Call = @convention(c) (Handle) -> CInt
+    private typealias ColumnBlob = @convention(c) (Handle, CInt) -> UnsafeRawPointer?
+    private typealias ColumnBytes = @convention(c) (Handle, CInt) -> CInt
 
     private let library: UnsafeMutableRawPointer
     private let connection: Handle
@@ -31,6 +33,8 @@ internal import Glibc
     private let resetCall: Call
     private let finalizeCall: Call
     private let closeCall: Call
+    private let columnBlob: ColumnBlob
+    private let columnBytes: ColumnBytes
 
     /// The result codes that are not failures: a statement is through, or has a row.
     private static let done: CInt = 101
@@ -56,6 +60,8 @@ internal import Glibc
         unsafe resetCall = unsafe try function("sqlite3_reset", Call.self)
         unsafe finalizeCall = unsafe try function("sqlite3_finalize", Call.self)
         unsafe closeCall = unsafe try function("sqlite3_close_v2", Call.self)
+        unsafe columnBlob = unsafe try function("sqlite3_column_blob", ColumnBlob.self)
+        unsafe columnBytes = unsafe try function("sqlite3_column_bytes", ColumnBytes.self)
         let open = unsafe try function("sqlite3_open", Open.self)
         var opened: Handle?
         guard unsafe open(path, &opened) == 0, let handle = unsafe opened else {
@@ -118,6 +124,25 @@ internal import Glibc
             }
             guard code == SQLite.done else { throw BenchmarkFailed("SQLite failed: \(code)") }
             _ = unsafe resetCall(handle)
+        }
+
+        /// Runs a query with `bytes` as its first parameter, fetches the first column of each row, and
+        /// returns the size of all of them.
+        func byteCount(ofRowsFor bytes: [UInt8]) throws(BenchmarkFailed) -> Int {
+            var count = 0
+            let code = unsafe bytes.withUnsafeBytes { memory in
+                let bound = unsafe bindBlob(handle, 1, memory.baseAddress, CInt(memory.count), nil)
+                var code = bound == 0 ? unsafe stepCall(handle) : bound
+                while code == SQLite.row {
+                    _ = unsafe database.columnBlob(handle, 0)
+                    count += Int(unsafe database.columnBytes(handle, 0))
+                    code = unsafe stepCall(handle)
+                }
+                return code
+            }
+            guard code == SQLite.done else { throw BenchmarkFailed("SQLite failed: \(code)") }
+            _ = unsafe resetCall(handle)
+            return count
         }
     }
 }

@@ -27,7 +27,7 @@ struct GuideTests {
         arguments: [
             "README.md", "docs/embedding.md", "docs/client.md", "docs/client-producing.md",
             "docs/client-consuming.md", "docs/nodes.md", "docs/backups.md",
-            "docs/embedding-types.md",
+            "docs/embedding-types.md", "docs/embedding-keys.md",
         ])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))
