@@ -85,8 +85,8 @@ struct PublicTypeTests {
     func durations() throws {
         let settings = try KafkaSettings(properties: ["retry.backoff.max.ms": "\(Int64.max)"])
         let range = try settings.clusterConfiguration(files: PosixFileSystem()).backoffMilliseconds
-        var pauses = RetryPauses(range, random: PosixRandom())
-        let all = (0..<100).map { _ in pauses.next() }
+        var pauses = RetryPauses()
+        let all = (0..<100).map { _ in pauses.next(range, chance: PosixRandom().next()) }
         #expect((80...120).contains(all[0]) && (160...240).contains(all[1]) && all[99] > 1 << 40)
         #expect(Duration.nanoseconds(1).milliseconds == 1 && Duration.seconds(-1).milliseconds == 0)
     }

@@ -1,3 +1,4 @@
+internal import ApusNetworking
 package import ApusPrimitives
 internal import Synchronization
 
@@ -46,13 +47,15 @@ public final class Kafka: Sendable {
     }
 
     private let state = Mutex(State())
-    /// One of the parts. It is needed for each record, so it is also kept where no lock guards it.
-    let cachedProducer = AtomicLazyReference<Producer>()
+    /// One of the parts. It is needed for each record, so it is also kept where it needs no search.
+    let cachedProducer = Mutex<Producer?>(nil)
 
-    package convenience init(_ settings: KafkaSettings, world: World) throws {
+    package convenience init(_ settings: KafkaSettings, world: World, host: Cluster.Host? = nil)
+        throws
+    {
         do {
             let configuration = try settings.clusterConfiguration(files: world.files)
-            self.init(try Cluster(configuration, world: world), settings: settings)
+            self.init(try Cluster(configuration, world: world, host: host), settings: settings)
         } catch {
             throw KafkaError(.invalidSettings, "\(error)")
         }
@@ -107,9 +110,9 @@ public final class Kafka: Sendable {
         }
         let deadline = cluster.clock.monotonic().adding(settings.closeTimeout)
         // New tasks, because a cancelled scope also has to flush and to wait for that.
-        let failure = await Task { [cluster] in
+        let failure = await cluster.task { [cluster] in
             let done = Promise<Void>()
-            let closing = Task {
+            let closing = cluster.task {
                 defer { done.succeed() }
                 var failure: (any Error)?
                 for part in parts.reversed() {

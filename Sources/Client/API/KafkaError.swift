@@ -117,7 +117,7 @@ extension ClientError {
 
     fileprivate var kind: KafkaError.Kind {
         switch self {
-        case .noServer, .unreachable, .connectionLost: .unreachable
+        case .noServer, .unreachable, .unlisted, .connectionLost: .unreachable
         case .timedOut, .noTimeLeft: .timedOut
         case .unsupported: .unsupported
         case .malformed: .malformedResponse

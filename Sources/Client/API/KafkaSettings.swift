@@ -82,6 +82,7 @@ public struct KafkaSettings: Sendable {
         var result = ClusterConfiguration(servers: servers)
         try security.apply(to: &result, files: files)
         result.clientID = clientID
+        result.waitsForUnreachedBrokers = true
         result.requestMilliseconds = try positive(requestTimeout, "request.timeout.ms")
         result.timeoutMilliseconds = try positive(operationTimeout, "default.api.timeout.ms")
         result.connectMilliseconds = try positive(

@@ -73,10 +73,16 @@ extension Admin {
     package func settings(of owner: SettingOwner) async throws -> [Setting] {
         let (request, deadline) = (Self.question([owner]), deadline)
         return try await cluster.retrying(by: deadline) {
-            let connection =
-                if case .broker(let id) = owner {
-                    try await cluster.connection(to: id, by: deadline)
-                } else { try await cluster.anyConnection(by: deadline) }
+            let connection: BrokerConnection
+            do {
+                connection =
+                    if case .broker(let id) = owner {
+                        try await cluster.connection(to: id, by: deadline)
+                    } else { try await cluster.anyConnection(by: deadline) }
+            } catch ClientError.unlisted(let id) {
+                // The id comes from the user, so it is probably wrong.
+                throw ClientError.refused(.brokerNotAvailable, "broker \(id)")
+            }
             let response = try await connection.call(request, by: deadline)
             let result = response.results.first
             try Self.check(owner, result.map { ($0.errorCode, $0.errorMessage) })

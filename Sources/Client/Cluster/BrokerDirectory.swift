@@ -18,8 +18,8 @@ struct BrokerDirectory {
     /// Where a broker has responded.
     private var reached: Set<Endpoint> = []
     private(set) var wasAnyReached = false
-    /// The addresses whose last request for metadata failed, the most recent one last.
-    private var failed: [String] = []
+    /// The addresses that took no connection or gave no metadata, the most recent one last.
+    private var failed: [(address: String, at: MonotonicTime)] = []
     private var failingSince: MonotonicTime?
 
     init(_ configuration: ClusterConfiguration) {
@@ -34,15 +34,26 @@ struct BrokerDirectory {
     func wasReached(_ endpoint: Endpoint) -> Bool { reached.contains(endpoint) }
 
     /// In this order: bootstrap servers and brokers that were reached, those that were not, former
-    /// brokers, and those whose last request for metadata failed.
+    /// brokers, and those that have failed.
     var candidates: [Endpoint] {
         var seen: Set<Endpoint> = []
         let current = bootstrap + listed
         let all = (current.filter(reached.contains) + current + former).filter {
             seen.insert($0).inserted
         }
-        return all.filter { !failed.contains($0.description) }
-            + failed.compactMap { address in all.first { $0.description == address } }
+        let addresses = failed.map(\.address)
+        return all.filter { !addresses.contains($0.description) }
+            + addresses.compactMap { address in all.first { $0.description == address } }
+    }
+
+    /// The same, but with each further `turn` another one comes first. One that has failed in the
+    /// last 30 seconds gets no turn.
+    func candidates(turn: Int, now: MonotonicTime) -> [Endpoint] {
+        var all = candidates
+        let resting = failed.filter { now.milliseconds(since: $0.at) < 30_000 }.map(\.address)
+        let count = all.count { !resting.contains($0.description) }
+        if count > 0 { all.insert(all.remove(at: turn % count), at: 0) }
+        return all
     }
 
     private var listed: [Endpoint] { endpoints.sorted { $0.key < $1.key }.map(\.value) }
@@ -59,7 +70,7 @@ struct BrokerDirectory {
             throw ClientError.wrongCluster(address: address, expected: expected, found: found)
         }
         clusterID = clusterID ?? response.clusterId
-        failed.removeAll { $0 == address }
+        failed.removeAll { $0.address == address }
         failingSince = nil
         if response.brokers.isEmpty { forget() } else { former = [] }
         endpoints = Dictionary(
@@ -68,10 +79,16 @@ struct BrokerDirectory {
         controller = response.controllerId < 0 ? nil : BrokerID(response.controllerId)
     }
 
+    /// Makes an address the last of the candidates.
+    mutating func demote(_ address: String, now: MonotonicTime) {
+        let known = candidates.map(\.description)
+        failed = failed.filter { $0.address != address && known.contains($0.address) }
+        failed.append((address, now))
+    }
+
     /// Returns whether metadata has been missing for so long that it is time to rebootstrap.
     mutating func noteFailure(at address: String, now: MonotonicTime) -> Bool {
-        let known = candidates.map(\.description)
-        failed = failed.filter { $0 != address && known.contains($0) } + [address]
+        demote(address, now: now)
         let since = failingSince ?? now
         failingSince = since
         return now.milliseconds(since: since) >= rebootstrapMilliseconds

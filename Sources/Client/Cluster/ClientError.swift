@@ -10,6 +10,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     /// A broker that the cluster named cannot be reached under the address it advertises. One that
     /// was reached there before comes back as a rule.
     case unreachable(BrokerID, address: String, reason: String, wasReached: Bool)
+    /// The cluster does not list this broker. It is down, or the metadata that named it is old.
+    case unlisted(BrokerID)
     /// The connection ended before the answer came. Whether the request was carried out is not
     /// known.
     case connectionLost(address: String, reason: String)
@@ -74,7 +76,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     /// Whether the same request may succeed a moment later.
     var isRetriable: Bool {
         switch self {
-        case .connectionLost, .timedOut, .noTimeLeft, .unreachable: true
+        case .connectionLost, .timedOut, .noTimeLeft, .unreachable, .unlisted: true
         case .noServer(_, let wasReached): wasReached
         case .refused(let refusal): refusal.errorCode?.isRetriable ?? false
         case .unsupported, .malformed, .missing, .invalid, .loginFailed, .wrongCluster, .closed:
@@ -85,7 +87,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     /// Whether nobody could be asked.
     package var isUnreachable: Bool {
         switch self {
-        case .noServer, .unreachable, .connectionLost, .timedOut, .noTimeLeft: true
+        case .noServer, .unreachable, .unlisted, .connectionLost, .timedOut, .noTimeLeft: true
         case .unsupported, .malformed, .refused, .missing, .invalid, .loginFailed, .wrongCluster,
             .closed:
             false
@@ -118,6 +120,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .unreachable(let broker, let address, let reason, wasReached: true):
             "broker \(broker) cannot be reached at \(address) any more: \(reason); "
                 + "is it being restarted?"
+        case .unlisted(let broker): "broker \(broker) is not among the cluster's running brokers"
         case .connectionLost(let address, let reason):
             "the connection to \(address) was lost: \(reason)"
         case .timedOut(let request, let address, let milliseconds):

@@ -2,11 +2,29 @@ package import ApusPrimitives
 internal import ApusWireProtocol
 
 extension Cluster {
+    /// One attempt to get the metadata that a producer or a consumer keeps.
+    ///
+    /// After three requests it is another broker's turn. One that is cut off from its controller
+    /// still responds, but never names a new leader.
+    func refresh(_ names: [String]?, creating: Bool = false) async -> Result<
+        ClusterMetadata, ClientError
+    > {
+        let turn = refreshes / 3
+        refreshes += 1
+        do {
+            let response = try await metadata(
+                of: names, creating: creating, turn: turn, by: deadline)
+            return .success(ClusterMetadata(response))
+        } catch {
+            return .failure(ClientError(wrapping: error))
+        }
+    }
+
     /// Asks for the brokers and for topics by name; nil for all topics.
     ///
     /// - Parameter creating: the cluster may create topics that do not exist.
     func metadata(
-        of names: [String]?, creating: Bool = false, by deadline: MonotonicTime
+        of names: [String]?, creating: Bool = false, turn: Int = 0, by deadline: MonotonicTime
     ) async throws -> MetadataResponse {
         var request = MetadataRequest()
         request.topics = names?.map { name in
@@ -15,7 +33,7 @@ extension Cluster {
             return topic
         }
         request.allowAutoTopicCreation = creating
-        let connection = try await anyConnection(by: deadline)
+        let connection = try await anyConnection(turn: turn, by: deadline)
         let address = connection.address
         do {
             // Version 0 has no way to ask for no topic: an empty list means all.

@@ -9,9 +9,9 @@ struct BrokerShare<Key: Sendable>: Sendable {
 }
 
 extension Cluster {
-    /// The pauses between attempts.
-    nonisolated var backoff: RetryPauses {
-        RetryPauses(configuration.backoffMilliseconds, random: world.random)
+    /// The milliseconds to wait after one more failure.
+    nonisolated func next(of pauses: inout RetryPauses) -> Int64 {
+        pauses.next(configuration.backoffMilliseconds, chance: world.random.next())
     }
 
     /// Calls `attempt` until it succeeds, fails for good, or would begin after `deadline`; then
@@ -20,9 +20,9 @@ extension Cluster {
         by deadline: MonotonicTime, _ attempt: @Sendable () async throws -> Result
     ) async throws -> Result {
         let limits = RetryLimits(deadline, self)
-        var backoff = backoff
+        var pauses = RetryPauses()
         while true {
-            let wait = backoff.next()
+            let wait = next(of: &pauses)
             do { return try await attempt() } catch let error as ClientError {
                 guard limits.allow(error, after: wait) else { throw error }
             }
@@ -46,14 +46,14 @@ extension Cluster {
         let limits = RetryLimits(deadline, self)
         var answers: [Key: Answered<Answer>] = [:]
         var open = keys
-        var backoff = backoff
+        var pauses = RetryPauses()
         while !open.isEmpty {
             let routes = try await retrying(by: deadline) { [open] in try await route(open) }
             for (key, answer) in await askAll(open, routes, by: deadline, ask) {
                 answers[key] = answer
             }
             try Task.checkCancellation()
-            let wait = backoff.next()
+            let wait = next(of: &pauses)
             open = open.filter { key in
                 guard case .failure(let error)? = answers[key] else { return false }
                 return limits.allow(error, after: wait)
@@ -124,7 +124,7 @@ private struct RetryLimits {
         self.deadline = deadline
         clock = cluster.clock
         patience = clock.monotonic().adding(
-            milliseconds: cluster.configuration.patienceMilliseconds)
+            milliseconds: cluster.configuration.unreachedMilliseconds)
     }
 
     /// Whether to try again after so long a pause.

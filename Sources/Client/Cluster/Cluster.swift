@@ -1,4 +1,4 @@
-internal import ApusNetworking
+package import ApusNetworking
 package import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -18,10 +18,15 @@ package actor Cluster {
     nonisolated let meters: MeterRegistry
     nonisolated let events = EventHub()
     /// Background work. `close` cancels and awaits it.
-    nonisolated let tasks = TaskSet()
+    nonisolated let tasks: TaskSet
+    /// nil for Swift's global executor.
+    nonisolated let executor: (any TaskExecutor)?
     private let network: any Network
     /// Open, or being opened.
-    private var connections: [Line: Promise<BrokerConnection>] = [:]
+    private var connections: [Line: (number: Int, opened: Promise<BrokerConnection>)] = [:]
+    private var connectionCount = 0
+    /// How often producers and consumers have asked for metadata.
+    var refreshes = 0
 
     /// Responses come in the order of requests, so work that waits for long or sends much has a
     /// connection of its own.
@@ -44,12 +49,17 @@ package actor Cluster {
     package private(set) var hasRefusedLogin = false
     var brokers: BrokerDirectory
 
-    /// Starts the event loop, and connects to nobody yet.
-    package init(_ configuration: ClusterConfiguration, world: World) throws {
+    /// What a client runs on in the simulator, in place of threads and sockets.
+    package typealias Host = (network: any Network, executor: any TaskExecutor)
+
+    /// Starts the event loop, unless there is a host, and connects to nobody yet.
+    package init(_ configuration: ClusterConfiguration, world: World, host: Host? = nil) throws {
         self.configuration = configuration
         clock = world.clock
         self.world = world
-        network = try EventLoopGroup(count: 1, name: "client", world: world)
+        network = try host?.network ?? EventLoopGroup(count: 1, name: "client", world: world)
+        executor = host?.executor
+        tasks = TaskSet(on: host?.executor)
         timers = Timers(loop: network.loops[0], clock: world.clock)
         meters = MeterRegistry(clock: world.clock)
         brokers = BrokerDirectory(configuration)
@@ -61,6 +71,9 @@ package actor Cluster {
         timers.close()
         closeConnections { _ in true }
         await tasks.close()
+        defer { events.close() }
+        // A host's network is the host's to end.
+        if executor != nil { return }
         let network = network
         await withCheckedContinuation { done in
             let submitted = world.background.submit(to: .maintenance) {
@@ -70,7 +83,13 @@ package actor Cluster {
             // Then the process is full of work; the loop ends with it.
             if !submitted { done.resume() }
         }
-        events.close()
+    }
+
+    /// Starts a task that neither the caller's cancellation nor `close` ends. The caller awaits it.
+    nonisolated func task<Value: Sendable>(_ work: @escaping @Sendable () async -> Value) -> Task<
+        Value, Never
+    > {
+        Task(executorPreference: executor) { await work() }
     }
 
     /// When something that begins now has to be done.
@@ -106,7 +125,7 @@ package actor Cluster {
     ) async throws -> BrokerConnection {
         if timers.isClosed { throw ClientError.closed }
         let line = Line(endpoint: endpoint, purpose: purpose)
-        switch connections[line]?.outcome {
+        switch connections[line]?.opened.outcome {
         case .success(let connection)?:
             if connection.isUsable { return connection }
             unserved = connection.hasServed ? 0 : unserved + 1
@@ -116,7 +135,7 @@ package actor Cluster {
         case .failure?: connections[line] = nil
         case nil: break
         }
-        let connection = try await (connections[line] ?? open(line, by: deadline)).value
+        let connection = try await (connections[line]?.opened ?? open(line, by: deadline)).value
         brokers.noteReached(endpoint)
         return connection
     }
@@ -128,7 +147,8 @@ package actor Cluster {
         let mayNeedLogin = configuration.credentials == nil && unserved >= 2
         if mayNeedLogin { unserved = 0 }
         let opened = Promise<BrokerConnection>()
-        connections[line] = opened
+        connectionCount += 1
+        connections[line] = (connectionCount, opened)
         tasks.start { [self, network] in
             do {
                 let connection = try await BrokerConnection.open(
@@ -158,7 +178,7 @@ package actor Cluster {
     ) async throws -> BrokerConnection {
         if brokers.endpoint(of: broker) == nil { _ = try await metadata(of: [], by: deadline) }
         guard let endpoint = brokers.endpoint(of: broker) else {
-            throw ClientError.refused(.brokerNotAvailable, "broker \(broker)")
+            throw ClientError.unlisted(broker)
         }
         do {
             return try await connection(to: endpoint, for: purpose, by: deadline)
@@ -188,7 +208,8 @@ package actor Cluster {
     }
 
     private func closeConnections(where isMeant: (Line) -> Bool) {
-        for (line, opened) in connections where isMeant(line) {
+        let meant = connections.filter { isMeant($0.key) }
+        for (line, (_, opened)) in meant.sorted(by: { $0.value.number < $1.value.number }) {
             connections[line] = nil
             let error: ClientError =
                 timers.isClosed
@@ -201,8 +222,10 @@ package actor Cluster {
 
     /// A connection to whichever broker answers first, in the order of `BrokerDirectory.candidates`.
     /// Each has a share of the time, so that a dead one does not take it all.
-    func anyConnection(by deadline: MonotonicTime) async throws -> BrokerConnection {
-        let endpoints = brokers.candidates
+    ///
+    /// - Parameter turn: as for `BrokerDirectory.candidates(turn:now:)`.
+    func anyConnection(turn: Int = 0, by deadline: MonotonicTime) async throws -> BrokerConnection {
+        let endpoints = brokers.candidates(turn: turn, now: clock.monotonic())
         var reasons: [String] = []
         for (number, endpoint) in endpoints.enumerated() {
             let now = clock.monotonic()
@@ -212,6 +235,7 @@ package actor Cluster {
             } catch {
                 if (error as? ClientError)?.isFailedLogin == true { hasRefusedLogin = true }
                 if Self.endsAttempts(error) { throw error }
+                brokers.demote(endpoint.description, now: clock.monotonic())
                 reasons.append("\(error)")
             }
         }

@@ -14,9 +14,11 @@ package struct ClusterConfiguration: Sendable {
     package var requestMilliseconds: Int64 = 30_000
     /// How long it may take to open one connection.
     package var connectMilliseconds: Int64 = 5_000
-    /// How long a broker that could never be reached is tried again: another one may take its
-    /// place.
+    /// How long to wait for what has never been there, such as a topic or a broker.
     package var patienceMilliseconds: Int64 = 5_000
+    /// Whether a broker that was never reached is waited for like any other. A command gives up
+    /// early instead, because the address is probably wrong.
+    var waitsForUnreachedBrokers = false
     /// The first and the longest pause between attempts (`retry.backoff.ms`, `retry.backoff.max.ms`).
     var backoffMilliseconds: ClosedRange<Int64> = 50...1000
     /// How often the metadata of topics in use is refreshed (`metadata.max.age.ms`).
@@ -30,6 +32,9 @@ package struct ClusterConfiguration: Sendable {
     var credentials: ClientCredentials?
     /// nil unless the credentials are tokens from an issuer. Set by `apply`.
     var tokens: TokenClient?
+
+    /// How long a broker that was never reached is tried again.
+    var unreachedMilliseconds: Int64 { waitsForUnreachedBrokers ? .max : patienceMilliseconds }
 
     package init(servers: BootstrapServers) { self.servers = servers }
 }

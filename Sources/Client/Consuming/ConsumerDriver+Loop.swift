@@ -126,12 +126,14 @@ extension ConsumerDriver {
 
     /// Waits for the coordinator. Cancellation ends the wait, not the commit.
     ///
-    /// - Parameter offsets: nil for `offsetsToCommit`.
-    func commit(_ offsets: [TopicPartition: GroupOffset]?, lease: Int? = nil) async throws {
+    /// - Parameter offsets: called under the lock.
+    func commit(
+        lease: Int? = nil, _ offsets: @Sendable (ConsumerMachine) -> [TopicPartition: GroupOffset]
+    ) async throws {
         let ended = Promise<ConsumerFailure?>()
         step { state, now in
             state.nextCommit += 1
-            let (number, offsets) = (state.nextCommit, offsets ?? state.machine.offsetsToCommit)
+            let (number, offsets) = (state.nextCommit, offsets(state.machine))
             do throws(ConsumerFailure) {
                 try state.machine.commit(offsets, lease: lease, waiter: number, now: now)
                 state.commits[number] = ended

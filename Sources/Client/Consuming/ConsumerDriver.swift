@@ -25,7 +25,7 @@ final class ConsumerDriver: Sendable {
     let settings: ConsumerSettings
     let state: Mutex<State>
     private let hooks: ConsumerHooks
-    private let tasks = TaskSet()
+    private let tasks: TaskSet
     private let closed = Promise<Void>()
     /// Its identity names the connection for joins. The driver's own names those for fetches.
     private let meters: ConsumerMeters
@@ -34,6 +34,7 @@ final class ConsumerDriver: Sendable {
         (self.cluster, self.hooks, settings) = (cluster, hooks, machine.settings)
         state = Mutex(State(machine: machine))
         meters = ConsumerMeters(cluster.meters)
+        tasks = TaskSet(on: cluster.executor)
     }
 
     func start() {
@@ -51,7 +52,7 @@ final class ConsumerDriver: Sendable {
     func close(within timeout: Duration) async -> ConsumerFailure? {
         let deadline = cluster.clock.monotonic().adding(timeout)
         step { state, _ in state.machine.close() }
-        await Task {
+        await cluster.task { [self] in
             _ = try? await cluster.timers.wait(for: closed, until: deadline)
             step { state, _ in state.machine.abort() }
             await tasks.close()
@@ -117,12 +118,7 @@ final class ConsumerDriver: Sendable {
     private func carryOut(_ effect: ConsumerEffect) {
         switch effect {
         case .loadMetadata(let names):
-            tasks.start { [self] in
-                let result = await Self.attempt {
-                    ClusterMetadata(try await cluster.metadata(of: names, by: cluster.deadline))
-                }
-                handle(.metadata(result))
-            }
+            tasks.start { [self] in handle(.metadata(await cluster.refresh(names))) }
         case .findCoordinator:
             let group = state.withLock { $0.machine.group?.id ?? "" }
             tasks.start { [self] in
@@ -180,7 +176,7 @@ final class ConsumerDriver: Sendable {
             .rebalance, step == .lost ? .warning : .info,
             "\(step): \(partitions.isEmpty ? "no new partitions" : partitions.firstFew)")
         tasks.start { [self] in
-            let consumer = KafkaConsumer(driver: self)
+            let consumer = KafkaConsumer(driver: self, isOfHook: true)
             await hook?(
                 PartitionChange(partitions: partitions.map(KafkaPartition.init), consumer: consumer)
             )

@@ -65,6 +65,17 @@ enum ConsumerFailure: Error, Sendable {
     case other(ClientError)
 }
 
+extension RetryPauses {
+    /// Records a failure. Returns false if it is permanent, or if failures have gone on for longer
+    /// than `outageTimeout`.
+    mutating func tolerates(
+        _ error: ClientError, at now: MonotonicTime, _ settings: ConsumerSettings
+    ) -> Bool {
+        failed(at: now, settings.retryDelays)
+        return error.isRetriable && !hasLasted(settings.outageLimit, at: now)
+    }
+}
+
 extension ClientError {
     /// A response leaves out something that the request named.
     static func omitted(_ subject: String) -> ClientError {

@@ -38,7 +38,7 @@ public struct ConsumerHooks: Sendable {
 public struct PartitionChange: Sendable {
     /// In order.
     public let partitions: [KafkaPartition]
-    /// The consumer, to seek, pause or commit.
+    /// The consumer, to seek, pause or commit. Its `commit()` leaves out what the loop is working on.
     public let consumer: KafkaConsumer
 }
 

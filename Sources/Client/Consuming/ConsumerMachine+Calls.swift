@@ -87,11 +87,13 @@ extension ConsumerMachine {
     // MARK: Commits
 
     /// What `commit()` commits: all that was handed out, or with `marked`, all that was marked.
-    var offsetsToCommit: [TopicPartition: GroupOffset] {
+    ///
+    /// - Parameter onlyFinished: leaves out what the loop is working on.
+    func offsetsToCommit(onlyFinished: Bool = false) -> [TopicPartition: GroupOffset] {
         var offsets: [TopicPartition: GroupOffset] = [:]
         for reader in fetcher.readers {
-            let isMarked = settings.commitMode == .marked
-            guard let position = isMarked ? fetcher.committable(reader) : reader.position,
+            let isCareful = onlyFinished || settings.commitMode == .marked
+            guard let position = isCareful ? fetcher.committable(reader) : reader.position,
                 position.offset != reader.committed || group?.commits.isEmpty == false
             else { continue }
             offsets[reader.partition] = GroupOffset(position)

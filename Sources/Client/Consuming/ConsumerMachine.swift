@@ -165,7 +165,7 @@ struct ConsumerMachine: Sendable {
             }
             if wake.isDue(nextCommit) {
                 nextCommit = wake.now.adding(settings.commitInterval)
-                _ = wake.isDue(nextCommit)
+                wake.isDue(nextCommit)
             }
         }
         let wasWaiting = group?.commits.isEmpty == false

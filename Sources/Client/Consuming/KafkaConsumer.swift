@@ -7,6 +7,8 @@ internal import Synchronization
 /// nothing.
 public struct KafkaConsumer: Sendable {
     let driver: ConsumerDriver
+    /// A hook does not know how far the loop has come with what it holds.
+    var isOfHook = false
 
     /// The partitions that the consumer owns, in order.
     public var assignment: [KafkaPartition] {
@@ -70,30 +72,33 @@ public struct KafkaConsumer: Sendable {
     // MARK: Commits
 
     /// Commits every record that the loop has been given, including the current one, and waits for
-    /// the coordinator. In the commit mode `marked`, it commits what was marked.
+    /// the coordinator. In the commit mode `marked`, it commits what was marked. The consumer that a
+    /// hook gets leaves out the record or batch that the loop has not finished.
     ///
     /// Commits are sent in the order of the calls, and retried within `operationTimeout`.
     /// Cancellation ends the wait, but not the commit.
     ///
     /// - Throws: `notAssigned` if the group has gone on without this member. Other members then read
     ///   the records again.
-    public func commit() async throws { try await driver.commit(nil) }
+    public func commit() async throws {
+        try await driver.commit { [isOfHook] in $0.offsetsToCommit(onlyFinished: isOfHook) }
+    }
 
     /// Commits a record and all before it in its partition, like `commit()`.
     public func commit<Key, Value>(_ record: ConsumerRecord<Key, Value>) async throws {
         let batch = record.raw.batch
-        try await driver.commit([batch.partition: record.nextOffset], lease: batch.lease)
+        try await driver.commit(lease: batch.lease) { _ in [batch.partition: record.nextOffset] }
     }
 
     /// Commits these offsets, like `commit()`.
     public func commit(_ offsets: [KafkaPartition: GroupOffset]) async throws {
-        try await driver.commit(Dictionary(offsets.map { ($0.base, $1) }) { $1 })
+        try await driver.commit { _ in Dictionary(offsets.map { ($0.base, $1) }) { $1 } }
     }
 
     /// Like `commit()`, without waiting. A failure goes to the hook `commitFailed`.
     public func commitLater() {
         driver.step { state, now in
-            let offsets = state.machine.offsetsToCommit
+            let offsets = state.machine.offsetsToCommit(onlyFinished: isOfHook)
             do throws(ConsumerFailure) {
                 try state.machine.commit(offsets, waiter: nil, now: now)
             } catch {

@@ -17,7 +17,7 @@ struct TopicCatalog: Sendable {
     private var refusals: [ExactString: ClientError] = [:]
     private var answered: Query?
     private var inFlight: Query?
-    private var backoff = Backoff()
+    private var backoff = RetryPauses()
     /// Set by whoever has found the metadata to be out of date.
     var isStale = true
 
@@ -70,7 +70,7 @@ struct TopicCatalog: Sendable {
         switch result {
         case .success(let metadata):
             topics = Dictionary(metadata.topics.map { ($0.name.exact, $0) }) { $1 }
-            (refusals, answered, backoff) = (metadata.refusals, query, Backoff())
+            (refusals, answered, backoff) = (metadata.refusals, query, RetryPauses())
         case .failure(let error):
             isStale = true
             if !backoff.tolerates(error, at: now, settings) { throw error }

@@ -18,7 +18,7 @@ struct CommitQueue: Sendable {
     private(set) var sentIn: Int32?
     /// Whether the request in flight belongs to a commit that has been given up.
     private var isAbandoned = false
-    var backoff = Backoff()
+    var backoff = RetryPauses()
 
     var isEmpty: Bool { commits.isEmpty }
 
@@ -85,7 +85,7 @@ struct CommitQueue: Sendable {
         _ failure: ConsumerFailure?, into effects: inout [ConsumerEffect]
     ) -> [TopicPartition: GroupOffset] {
         let commit = commits.removeFirst()
-        backoff = Backoff()
+        backoff = RetryPauses()
         if let waiter = commit.waiter {
             effects.append(.commitEnded(waiter, failure))
         } else if let failure {

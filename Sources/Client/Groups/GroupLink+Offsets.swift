@@ -75,7 +75,7 @@ extension GroupLink {
             isRetried = isOvertaken && !isHopeless || code == .staleMemberEpoch
         }
         if isRetried, now < commit.deadline {
-            commits.backoff.failed(at: now, settings)
+            commits.backoff.failed(at: now, settings.retryDelays)
         } else {
             commits.end(code == nil ? .other(error) : .rebalanced(error), into: &effects)
         }
@@ -140,7 +140,7 @@ extension GroupLink {
             }
         }
         guard let failure else {
-            offsetsBackoff = Backoff()
+            offsetsBackoff = RetryPauses()
             return
         }
         reconsiderCoordinator(after: failure)

@@ -18,7 +18,7 @@ struct GroupLink: Sendable {
     var membership: any Membership
     private(set) var coordinator: BrokerID?
     private var isFinding = false
-    private var backoff = Backoff()
+    private var backoff = RetryPauses()
     /// The membership's request in flight. The coordinator may hold a long one for minutes.
     private var call: (serial: Int, isLong: Bool)?
     private var serial = 0
@@ -31,7 +31,7 @@ struct GroupLink: Sendable {
     var commits = CommitQueue()
     /// The leases of the partitions whose committed offsets have been asked for.
     var offsetsAsked: [TopicPartition: Int]?
-    var offsetsBackoff = Backoff()
+    var offsetsBackoff = RetryPauses()
 
     /// - Parameter memberID: a random id, for KIP-848.
     init(_ id: String, memberID: String, _ settings: ConsumerSettings) {
@@ -150,7 +150,7 @@ struct GroupLink: Sendable {
         var wanted: [MemberEffect] = []
         do throws(ClientError) {
             try membership.received(try outcome.get(), context, now: now, into: &wanted)
-            (backoff, lastResponse, mayFallBack) = (Backoff(), now, false)
+            (backoff, lastResponse, mayFallBack) = (RetryPauses(), now, false)
         } catch {
             membership.requestFailed()
             if mayFallBack, error.rejectsHeartbeatProtocol {
@@ -179,12 +179,12 @@ struct GroupLink: Sendable {
         }
         leaving?.isInFlight = false
         reconsiderCoordinator(after: failure)
-        backoff.failed(at: now, settings)
+        backoff.failed(at: now, settings.retryDelays)
     }
 
     mutating func reconsiderCoordinator(after error: ClientError) {
         if error.isUnreachable || error.isRefusal(.notCoordinator)
-            || error.isRefusal(.coordinatorNotAvailable) || error.isRefusal(.brokerNotAvailable)
+            || error.isRefusal(.coordinatorNotAvailable)
         {
             coordinator = nil
         }

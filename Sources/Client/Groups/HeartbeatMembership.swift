@@ -20,6 +20,8 @@ struct HeartbeatMembership: Membership {
     private var nextHeartbeat: MonotonicTime?
     private var target: Assignment?
     private var names: [TopicID: String] = [:]
+    /// The requests for the names that are missing.
+    private var lookups = RetryPauses()
     /// What is being handed over.
     private var pending: Assignment?
     /// nil before the first assignment.
@@ -44,7 +46,7 @@ struct HeartbeatMembership: Membership {
     ) {
         if context.isSettled {
             owned = pending.take() ?? owned
-            reconcile(context, into: &effects)
+            reconcile(context, &wake, into: &effects)
         }
         guard context.canSend, context.isSettled || epoch > 0,
             let topics = context.topics ?? sent?.topics
@@ -72,14 +74,22 @@ struct HeartbeatMembership: Membership {
     }
 
     /// Topics whose names are not known yet wait for metadata. The others go ahead.
-    private mutating func reconcile(_ context: MemberContext, into effects: inout [MemberEffect]) {
+    private mutating func reconcile(
+        _ context: MemberContext, _ wake: inout WakeUpTime, into effects: inout [MemberEffect]
+    ) {
         guard let target, target != owned else { return }
         for topic in context.catalog.topics.values where target[topic.id] != nil {
             names[topic.id] = topic.name
         }
         names = names.filter { target[$0.key] != nil }
         let resolved = target.filter { names[$0.key] != nil }
-        if resolved.count < target.count { effects.append(.needsMetadata) }
+        if resolved.count == target.count {
+            lookups = RetryPauses()
+        } else if wake.isDue(lookups.retryAt) {
+            lookups.failed(at: wake.now, settings.retryDelays)
+            wake.isDue(lookups.retryAt)
+            effects.append(.needsMetadata)
+        }
         guard resolved != owned ?? [:] || owned == nil && target.isEmpty else { return }
         pending = resolved
         let partitions = resolved.flatMap { id, indexes in

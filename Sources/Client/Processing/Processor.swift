@@ -70,7 +70,7 @@ final class Processor: Sendable {
                 return await group.nextResult()
             }
             // In a new task, because this one may be cancelled.
-            await Task { await self.shutDown() }.value
+            await cluster.task { await self.shutDown() }.value
             if let failure = state.withLock({ $0.failure }) { throw failure }
             try Task.checkCancellation()
             do { try end?.get() } catch { throw KafkaError.wrapping(error) }
@@ -129,7 +129,8 @@ final class Processor: Sendable {
         let meant = Set(partitions)
         let running = state.withLock { state in
             state.schedule.stop(partitions)
-            return state.running.filter { meant.contains($0.key.partition) }.values
+            return state.running.filter { meant.contains($0.key.partition) }
+                .sorted { $0.key < $1.key }.map(\.value)
         }
         for one in running { one.stopping.succeed() }
         return running.map(\.task)
@@ -142,7 +143,7 @@ final class Processor: Sendable {
                 return state.schedule.assigned
             })
         let deadline = cluster.clock.monotonic().adding(kafka.settings.closeTimeout)
-        let limit = Task {
+        let limit = cluster.task { [self] in
             try? await cluster.timers.sleep(until: deadline)
             for task in tasks { task.cancel() }
         }
@@ -213,7 +214,7 @@ final class Processor: Sendable {
 
     private func start(_ ticket: Schedule.Ticket, _ record: RawRecord) -> Running {
         let stopping = Promise<Void>()
-        let task = Task {
+        let task = cluster.task { [self] in
             var isFinished = false
             do { isFinished = try await handle(record, until: stopping) } catch {
                 if !Task.isCancelled { fail(error) }

@@ -25,8 +25,10 @@ struct RetryPlan: Sendable {
     private static let attempts = "retry_topic-attempts"
     private static let due = "retry_topic-backoff-timestamp"
     private static let firstTimestamp = "retry_topic-original-timestamp"
-    private static let original = "kafka_dlt-original-"
-    private static let exception = "kafka_dlt-exception-"
+    private static let owner = "kafka_dlt-original-consumer-group"
+    /// Spring has two names for each fact of a failure: one in its retry topics and their dead
+    /// letters, and one in dead letters that follow no retry topic.
+    private static let prefixes = (retry: "kafka_", deadLetter: "kafka_dlt-")
 
     let group: String
     /// The source first.
@@ -62,7 +64,7 @@ struct RetryPlan: Sendable {
 
     /// Whether the record has failed in another group, which shares the retry topic.
     func isForeign(_ record: RawRecord) -> Bool {
-        guard stage(of: record) > 0, let owner = record.header(Self.original + "consumer-group")
+        guard stage(of: record) > 0, let owner = record.header(Self.owner)
         else { return false }
         return owner != KafkaBytes(group)
     }
@@ -87,22 +89,31 @@ struct RetryPlan: Sendable {
         let number = stage(of: record)
         let next = Self.isFatal(error) ? nil : stages.dropFirst(number + 1).first
         guard let topic = next?.topic ?? deadLetters else { return nil }
-        let hasOrigin = number > 0 && record.header(Self.original + "topic") != nil
+        let (retry, deadLetter) = Self.prefixes
+        let replaced = [retry, deadLetter].flatMap { [$0 + "original-", $0 + "exception-"] }
         var headers = record.headers.filter { header in
-            let isOrigin =
-                header.name.hasPrefix(Self.original) || header.name == Self.firstTimestamp
-            if isOrigin { return hasOrigin }
-            return !header.name.hasPrefix(Self.exception)
-                && ![Self.attempts, Self.due].contains(header.name)
+            !replaced.contains { header.name.hasPrefix($0) }
+                && ![Self.attempts, Self.due, Self.firstTimestamp].contains(header.name)
         }
-        if !hasOrigin { headers += origin(of: record) }
         let message = String(decoding: "\(error)".utf8.prefix(1024), as: UTF8.self)
-        headers += [
-            KafkaHeader(Self.exception + "fqcn", KafkaBytes(String(reflecting: type(of: error)))),
-            KafkaHeader(Self.exception + "message", KafkaBytes(message)),
-            // Spring counts the delivery from the source as the first attempt.
-            KafkaHeader(Self.attempts, KafkaBytes(bigEndian: Int32(clamping: number + 2))),
-        ]
+        let facts =
+            origin(of: record, isRetry: number > 0) + [
+                ("exception-fqcn", KafkaBytes(String(reflecting: type(of: error)))),
+                ("exception-message", KafkaBytes(message)),
+            ]
+        headers += facts.map { KafkaHeader(deadLetter + $0.name, $0.value) }
+        headers.append(KafkaHeader(Self.owner, KafkaBytes(group)))
+        if stages.count > 1 {
+            let first = number > 0 ? record.header(Self.firstTimestamp) : nil
+            headers += facts.map { KafkaHeader(retry + $0.name, $0.value) }
+            headers += [
+                KafkaHeader(
+                    Self.firstTimestamp,
+                    first ?? KafkaBytes(bigEndian: record.place.timestamp.rawValue)),
+                // Spring counts the delivery from the source as the first attempt.
+                KafkaHeader(Self.attempts, KafkaBytes(bigEndian: Int32(clamping: number + 2))),
+            ]
+        }
         if let next {
             headers.append(KafkaHeader(Self.due, KafkaBytes(bigEndian: now.rawValue + next.delay)))
         }
@@ -110,19 +121,23 @@ struct RetryPlan: Sendable {
             topic: topic, key: record.rawKey, value: record.rawValue, headers: headers)
     }
 
-    private func origin(of record: RawRecord) -> [KafkaHeader] {
+    /// Where the record was first read. One from a retry topic says so in its headers.
+    private func origin(of record: RawRecord, isRetry: Bool) -> [(name: String, value: KafkaBytes)]
+    {
         let source = record.batch.partition
-        let timestamp = KafkaBytes(bigEndian: record.place.timestamp.rawValue)
-        let values: KeyValuePairs<String, KafkaBytes> = [
+        let own: KeyValuePairs<String, KafkaBytes> = [
             "topic": KafkaBytes(source.topic),
             "partition": KafkaBytes(bigEndian: source.partition.rawValue),
-            "offset": KafkaBytes(bigEndian: record.place.offset.rawValue), "timestamp": timestamp,
+            "offset": KafkaBytes(bigEndian: record.place.offset.rawValue),
+            "timestamp": KafkaBytes(bigEndian: record.place.timestamp.rawValue),
             "timestamp-type": record.batch.isLogAppendTime ? "LogAppendTime" : "CreateTime",
-            "consumer-group": KafkaBytes(group),
         ]
-        return values.map { KafkaHeader(Self.original + $0.key, $0.value) } + [
-            KafkaHeader(Self.firstTimestamp, timestamp)
-        ]
+        return own.map { field, value in
+            let name = "original-" + field
+            guard isRetry else { return (name, value) }
+            let (retry, deadLetter) = Self.prefixes
+            return (name, record.header(retry + name) ?? record.header(deadLetter + name) ?? value)
+        }
     }
 }
 

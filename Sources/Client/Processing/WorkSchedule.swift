@@ -21,9 +21,13 @@ struct WorkSchedule<Item> {
     }
 
     /// Names one record of one assignment of a partition.
-    struct Ticket: Hashable {
+    struct Ticket: Hashable, Comparable {
         let partition: TopicPartition
         fileprivate let sequence: Int
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.partition, left.sequence) < (right.partition, right.sequence)
+        }
     }
 
     enum Effect {

@@ -20,6 +20,13 @@ struct BrokerSender {
             var last: BrokerConnection?
             for await call in calls {
                 do {
+                    // Closing the connection is how a broker refuses a request that has no response.
+                    // The retry makes the machine look for the leader.
+                    if call.acks == 0, let closed = last, !closed.isUsable {
+                        last = nil
+                        throw ClientError.connectionLost(
+                            address: closed.address, reason: "it was closed")
+                    }
                     let connection =
                         if let last, last.isUsable { last } else {
                             try await cluster.connection(

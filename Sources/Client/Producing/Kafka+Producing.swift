@@ -72,8 +72,9 @@ extension Kafka {
     }
 
     func producer() throws -> Producer {
-        if let producer = cachedProducer.load() { return producer }
+        if let producer = cachedProducer.withLock({ $0 }) { return producer }
         let producer = try part(Producer.self) { try Producer(cluster, settings.producer) }
-        return cachedProducer.storeIfNil(producer)
+        cachedProducer.withLock { $0 = producer }
+        return producer
     }
 }

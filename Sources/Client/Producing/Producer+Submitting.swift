@@ -30,15 +30,16 @@ extension Producer {
     }
 
     /// - Parameter record: everything but the key and the value.
+    @inline(__always)
     nonisolated(nonsending) func submit<Key, Value>(
         _ value: Value, _ key: Key?, _ topic: KafkaTopic<Key, Value>, _ record: ProducerRecord,
         _ observer: Observer
     ) async throws -> Delivery {
-        guard interceptors.isEmpty, choosePartition == nil else {
+        guard isDirect else {
             var record = record
             record.key = try key.flatMap(topic.key.encode)
             record.value = try topic.value.encode(value)
-            return try await submit(record, observer)
+            return try await intercept(record, observer)
         }
         var admission: Admission?
         try unsafe topic.value.lend(value) { value in
@@ -54,8 +55,18 @@ extension Producer {
         return try await delivery(after: admission)
     }
 
+    @inline(__always)
     nonisolated(nonsending) func submit(_ record: ProducerRecord, _ observer: Observer) async throws
         -> Delivery
+    {
+        guard isDirect else { return try await intercept(record, observer) }
+        let admission = try admit(record, observer)
+        if case .accepted(let delivery) = admission { return delivery }
+        return try await delivery(after: admission)
+    }
+
+    private nonisolated(nonsending) func intercept(_ record: ProducerRecord, _ observer: Observer)
+        async throws -> Delivery
     {
         var record = record
         for interceptor in interceptors { try interceptor.willSend(&record) }
@@ -63,7 +74,7 @@ extension Producer {
             let count = try await partitionCount(of: record.topic)
             record.partition = Int32(clamping: choosePartition(record, count))
         }
-        return try await delivery(after: unsafe admit(record, key: nil, value: nil, observer))
+        return try await delivery(after: admit(record, observer))
     }
 
     nonisolated(nonsending) func partitionCount(of topic: String) async throws -> Int {
@@ -79,33 +90,42 @@ extension Producer {
         }
     }
 
-    /// - Parameters:
-    ///   - key: replaces the record's own unless it is nil. It is read during the call only.
-    ///   - value: likewise.
+    private func admit(_ record: ProducerRecord, _ observer: Observer) throws -> Admission {
+        let time = try timestamp(record.timestamp)
+        return try withState { try append(record, at: time, observer, to: &$0) }
+    }
+
+    /// Admits a record with this key and value, which are read during the call only.
     private func admit(
         _ record: ProducerRecord, key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?,
         _ observer: Observer
     ) throws -> Admission {
-        try Task.checkCancellation()
-        if let time = record.timestamp, time < 0 {
-            throw KafkaError(.invalidArgument, "the timestamp \(time) is negative")
-        }
-        let clock = cluster.clock
-        var submission = ProducerMachine.Submission(
-            record: record, timestamp: record.timestamp.map { Timestamp($0) } ?? clock.wall(),
-            callback: observer.callback, isWatchedByFlush: observer.isWatchedByFlush)
+        let time = try timestamp(record.timestamp)
         return try withState { state in
-            if let number = observer.transaction { try state.machine.checkTransaction(number) }
-            if let key = unsafe key {
-                submission.record.key = unsafe state.scratch.key.borrow(key)
-            }
-            if let value = unsafe value {
-                submission.record.value = unsafe state.scratch.value.borrow(value)
-            }
-            switch try state.machine.append(submission, now: { clock.monotonic() }) {
-            case .accepted(let delivery): return .accepted(delivery)
-            case .waiting(let id): return .waiting(state.promise(for: id))
-            }
+            var record = record
+            if let key = unsafe key { record.key = unsafe state.scratch.key.borrow(key) }
+            if let value = unsafe value { record.value = unsafe state.scratch.value.borrow(value) }
+            return try append(record, at: time, observer, to: &state)
+        }
+    }
+
+    @inline(__always) private func timestamp(_ given: Int64?) throws -> Timestamp {
+        try Task.checkCancellation()
+        guard let given else { return clock.wall() }
+        if given < 0 { throw KafkaError(.invalidArgument, "the timestamp \(given) is negative") }
+        return Timestamp(given)
+    }
+
+    @inline(__always) private func append(
+        _ record: ProducerRecord, at time: Timestamp, _ observer: Observer, to state: inout State
+    ) throws -> Admission {
+        if let number = observer.transaction { try state.machine.checkTransaction(number) }
+        let submission = ProducerMachine.Submission(
+            timestamp: time, callback: observer.callback,
+            isWatchedByFlush: observer.isWatchedByFlush)
+        switch try state.machine.append(record, submission, now: { clock.monotonic() }) {
+        case .accepted(let delivery): return .accepted(delivery)
+        case .waiting(let id): return .waiting(state.promise(for: id))
         }
     }
 

@@ -6,6 +6,7 @@ internal import Synchronization
 ///
 /// Callers and the event loop step the machine under one lock. One task carries out the effects in
 /// order, so callbacks never run under the lock or on the event loop. Its tasks end with the cluster.
+/// Nothing refers to it weakly, because that would slow down the counting of its references.
 final class Producer: KafkaPart {
     struct State: ~Copyable {
         var machine: ProducerMachine
@@ -35,6 +36,10 @@ final class Producer: KafkaPart {
     let interceptors: [any ProducerInterceptor]
     /// The closure of a custom partitioner.
     let choosePartition: (@Sendable (ProducerRecord, Int) -> Int)?
+    /// Whether records go into their batches without either of those.
+    let isDirect: Bool
+    let clock: any Clock
+    private let didComplete: (@Sendable (DeliveryReport) -> Void)?
     private let coordinator: TransactionChannel?
     private let meters: ProducerMeters
     private let state: Mutex<State>
@@ -51,6 +56,8 @@ final class Producer: KafkaPart {
         interceptors = settings.interceptors
         choosePartition =
             if case .custom(let choose) = settings.partitioner.rule { choose } else { nil }
+        isDirect = interceptors.isEmpty && choosePartition == nil
+        (clock, didComplete) = (cluster.clock, settings.didComplete)
         meters = ProducerMeters(cluster.meters)
         let limits = ProducerLimits(
             settings, cluster.configuration, transactionalID: coordinator?.transactionalID,
@@ -61,8 +68,8 @@ final class Producer: KafkaPart {
         guard cluster.tasks.start({ await self.run(signals) }) != nil else {
             throw KafkaError.producerClosed
         }
-        cluster.meters.setGauges(of: ObjectIdentifier(self)) { [weak self] in
-            self?.withState { $0.machine.gauges } ?? []
+        cluster.meters.setGauges(of: ObjectIdentifier(self)) { [self] in
+            withState { $0.machine.gauges }
         }
     }
 
@@ -81,7 +88,7 @@ final class Producer: KafkaPart {
     }
 
     func step(_ event: ProducerMachine.Event) {
-        withState { $0.machine.step(event, now: cluster.clock.monotonic()) }
+        withState { $0.machine.step(event, now: clock.monotonic()) }
     }
 
     /// Cancellation goes through the machine, which alone knows whether it has taken the record.
@@ -98,7 +105,7 @@ final class Producer: KafkaPart {
     func flush() async throws {
         let wait = try withState { state in
             if state.isStopped { throw KafkaError.producerClosed }
-            return state.promise(for: state.machine.flush(now: cluster.clock.monotonic()))
+            return state.promise(for: state.machine.flush(now: clock.monotonic()))
         }
         _ = try await value(of: wait)
     }
@@ -116,9 +123,10 @@ final class Producer: KafkaPart {
         for await _ in signals { carryOutEffects(&senders) }
         withState { state in
             state.isStopped = true
-            state.machine.step(.closed, now: cluster.clock.monotonic())
+            state.machine.step(.closed, now: clock.monotonic())
         }
         carryOutEffects(&senders)
+        cluster.meters.setGauges(of: ObjectIdentifier(self), nil)
     }
 
     private func carryOutEffects(_ senders: inout [BrokerID: BrokerSender]) {
@@ -135,8 +143,8 @@ final class Producer: KafkaPart {
             case .send(let call):
                 let sender =
                     senders[call.broker]
-                    ?? BrokerSender(call.broker, cluster, meters) { [weak self] in
-                        self?.step(.produced(call: $0, $1))
+                    ?? BrokerSender(call.broker, cluster, meters) { [self] in
+                        step(.produced(call: $0, $1))
                     }
                 senders[call.broker] = sender
                 sender.send(call)
@@ -150,6 +158,7 @@ final class Producer: KafkaPart {
                 for interceptor in interceptors {
                     interceptor.didComplete(batch.report(of: result))
                 }
+                didComplete?(batch.report(of: result))
                 batch.complete(with: result)
             case .resume(let id, let result):
                 withState { $0.promises.removeValue(forKey: id) }?.finish(result)
@@ -160,7 +169,10 @@ final class Producer: KafkaPart {
                     timer.token = loop.schedule(at: time) { self.step(.timer) }
                 }
             case .lookUp(let topics, let mayCreate):
-                cluster.tasks.start { await self.lookUp(topics, mayCreate: mayCreate) }
+                cluster.tasks.start { [self] in
+                    let result = await cluster.refresh(topics, creating: mayCreate)
+                    step(.metadata(topics: topics, result))
+                }
             case .requestIdentity:
                 cluster.tasks.start {
                     await self.step(.identity(self.cluster.newProducerIdentity()))
@@ -171,16 +183,6 @@ final class Producer: KafkaPart {
                     step(.partitionsAdded(partitions, transaction: number, error))
                 }
             }
-        }
-    }
-
-    private func lookUp(_ topics: [String], mayCreate: Bool) async {
-        do {
-            let response = try await cluster.metadata(
-                of: topics, creating: mayCreate, by: cluster.deadline)
-            step(.metadata(topics: topics, .success(ClusterMetadata(response))))
-        } catch {
-            step(.metadata(topics: topics, .failure(ClientError(wrapping: error))))
         }
     }
 }

@@ -39,6 +39,8 @@ public struct ProducerSettings: Sendable {
     public var partitioner = Partitioner.murmur2
     /// See each record before it is sent, and each result. They are called in this order.
     public var interceptors: [any ProducerInterceptor] = []
+    /// For `apus`: learns of each batch's result, without an interceptor's cost for each record.
+    package var didComplete: (@Sendable (DeliveryReport) -> Void)?
 
     /// The defaults.
     public init() {}
@@ -154,6 +156,7 @@ extension ProducerLimits {
             blockMilliseconds: settings.maxBlock.milliseconds, deliveryMilliseconds: delivery,
             retryMilliseconds: cluster.backoffMilliseconds,
             metadataAgeMilliseconds: max(cluster.metadataAgeMilliseconds, 1),
-            patienceMilliseconds: cluster.patienceMilliseconds, seed: Int(seed % (1 << 31)))
+            newTopicMilliseconds: cluster.patienceMilliseconds,
+            unreachedMilliseconds: cluster.unreachedMilliseconds, seed: Int(seed % (1 << 31)))
     }
 }

@@ -57,14 +57,12 @@ private struct TransformLoop {
 
     let producer: TransactionalProducer
     private let cluster: Cluster
-    private var pauses: RetryPauses
-    /// Aborts since the last commit, and when to give up on them.
-    private var aborts: (count: Int, deadline: MonotonicTime)?
+    /// The aborts since the last commit.
+    private var pauses = RetryPauses()
 
     init(_ producer: TransactionalProducer, _ cluster: Cluster) {
         self.producer = producer
         self.cluster = cluster
-        pauses = cluster.backoff
     }
 
     /// Commits a batch, or else rewinds the consumer or throws.
@@ -82,15 +80,15 @@ private struct TransformLoop {
                 }
                 try await transaction.commit(offsets, as: member)
             }
-            aborts = nil
-            pauses.reset()
+            pauses = RetryPauses()
         } catch let error as KafkaError where Self.isPassing(error) {
-            let (count, deadline) = aborts ?? (0, cluster.deadline)
-            guard count < 5 || cluster.clock.monotonic() < deadline else { throw error }
-            aborts = (count + 1, deadline)
+            let (now, limits) = (cluster.clock.monotonic(), cluster.configuration)
+            if pauses.failures >= 5, pauses.hasLasted(limits.timeoutMilliseconds, at: now) {
+                throw error
+            }
             consumer.seekToCommitted()
             cluster.events.post(.transactionAborted, .warning, "reading a batch again: \(error)")
-            await cluster.pause(milliseconds: pauses.next())
+            await cluster.pause(milliseconds: pauses.failed(at: now, limits.backoffMilliseconds))
         }
     }
 

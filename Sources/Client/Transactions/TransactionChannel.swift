@@ -88,9 +88,6 @@ final class TransactionChannel: Sendable {
             if pause > 0 { try await cluster.timers.sleep(milliseconds: pause) }
             connection = try await cluster.connection(to: coordinator(for: call), by: call.deadline)
             try Task.checkCancellation()
-        } catch let error as ClientError where error.isRefusal(.brokerNotAvailable) {
-            let subject = CoordinatorKind.transactions.subject(transactionalID)
-            return .notSent(.refused(.coordinatorNotAvailable, subject))
         } catch {
             return .notSent(ClientError(wrapping: error))
         }

@@ -39,7 +39,7 @@ struct TransactionMachine: Sendable {
         let deadline: MonotonicTime
         /// Whether a transaction is to begin afterwards.
         fileprivate let begins: Bool
-        fileprivate var failures = 0
+        fileprivate var pauses = RetryPauses()
     }
 
     enum Reply: Sendable {
@@ -149,10 +149,9 @@ struct TransactionMachine: Sendable {
         default: isRetriable = false
         }
         var next = call
-        next.failures += 1
         // The markers of the previous transaction take only a moment.
         let first: Int64 = error.isRefusal(.concurrentTransactions) ? 5 : 50
-        let pause = min(first << Int64(min(call.failures, 10)), 1000)
+        let pause = next.pauses.failed(at: now, first...1000)
         if isRetriable, mayRetry, now.adding(milliseconds: pause) < call.deadline {
             return .send(next, pauseMilliseconds: pause)
         }

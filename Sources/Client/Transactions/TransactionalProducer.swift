@@ -88,12 +88,12 @@ final class TransactionalProducer: Sendable {
         let hasSent = producer.withState { $0.machine.transaction?.hasSent == true }
         coordinator.decide(commits: false, hasProduced: hasSent)
         // A task of its own, because an open transaction holds up every read_committed consumer.
-        let aborting = Task {
-            try await settle()
-            try await coordinator.end()
+        let aborting = producer.cluster.task { [self] in
+            guard (try? await settle()) != nil else { return }
+            try? await coordinator.end()
         }
         await withTaskCancellationHandler {
-            _ = await aborting.result
+            await aborting.value
         } onCancel: {
             producer.cluster.after(milliseconds: Self.graceMilliseconds) { aborting.cancel() }
         }

@@ -9,6 +9,9 @@ final class TaskSet: Sendable {
     }
 
     private let state = Mutex(State())
+    private let executor: (any TaskExecutor)?
+
+    init(on executor: (any TaskExecutor)?) { self.executor = executor }
 
     /// Runs `work`, which must return soon after it is cancelled. Returns nil once closed.
     @discardableResult func start(_ work: @escaping @Sendable () async -> Void) -> Task<
@@ -18,7 +21,7 @@ final class TaskSet: Sendable {
             if state.isClosed { return nil }
             let number = state.nextNumber
             state.nextNumber += 1
-            let task = Task {
+            let task = Task(executorPreference: executor) {
                 await work()
                 self.remove(number)
             }
@@ -35,7 +38,7 @@ final class TaskSet: Sendable {
     func close() async {
         let running = state.withLock { state in
             state.isClosed = true
-            return Array(state.running.values)
+            return state.running.sorted { $0.key < $1.key }.map(\.value)
         }
         for task in running { task.cancel() }
         for task in running { await task.value }

@@ -14,7 +14,7 @@ struct RecordWriter {
         var failures: [TopicPartition: ClientError] = [:]
     }
 
-    private final class Tally: ProducerInterceptor {
+    private final class Tally: Sendable {
         let report = Mutex(Report())
 
         func didComplete(_ batch: DeliveryReport) {
@@ -38,7 +38,7 @@ struct RecordWriter {
     init(_ cluster: Cluster, _ producer: ProducerSettings) {
         var settings = KafkaSettings("")
         settings.producer = producer
-        settings.producer.interceptors = [tally]
+        settings.producer.didComplete = { [tally] in tally.didComplete($0) }
         kafka = Kafka(cluster, settings: settings)
     }
 
@@ -52,7 +52,7 @@ struct RecordWriter {
         }
     }
 
-    @discardableResult
+    @discardableResult @inline(__always)
     nonisolated(nonsending) func enqueue(
         _ record: ProducerRecord, onDelivery: DeliveryCallback? = nil
     ) async throws -> Delivery {

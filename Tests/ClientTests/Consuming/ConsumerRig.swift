@@ -205,14 +205,16 @@ final class ConsumerRig {
 
     /// Gives the same committed offset for every partition.
     @discardableResult
-    func foundCommitted(_ offset: Int64, error: ErrorCode = .noError) throws -> OffsetFetchRequest {
+    func foundCommitted(_ offset: Int64, epoch: Int32 = -1, error: ErrorCode = .noError) throws
+        -> OffsetFetchRequest
+    {
         try respond(to: OffsetFetchRequest.self) { request, response in
             var topic = OffsetFetchResponse.OffsetFetchResponseTopics()
             topic.name = "t"
             topic.partitions = (request.topics?[0].partitionIndexes ?? []).map { index in
                 var part = OffsetFetchResponse.OffsetFetchResponsePartitions()
                 (part.partitionIndex, part.committedOffset) = (index, offset)
-                part.errorCode = error.rawValue
+                (part.committedLeaderEpoch, part.errorCode) = (epoch, error.rawValue)
                 return part
             }
             var group = OffsetFetchResponse.OffsetFetchResponseGroup()

@@ -89,7 +89,7 @@ struct MemberTests {
     func fields() throws {
         let rig = try ConsumerRig.reading()
         try rig.poll(2)
-        try rig.perform { try $0.commit($0.offsetsToCommit, waiter: 1, now: rig.now) }
+        try rig.perform { try $0.commit($0.offsetsToCommit(), waiter: 1, now: rig.now) }
         let request = try rig.pending(OffsetCommitRequest.self)
         let part = request.topics[0].partitions[0]
         #expect(part.committedOffset == 2 && part.committedLeaderEpoch == 0)

@@ -42,9 +42,9 @@ final class ProducerRig {
         var settings = ProducerSettings()
         settings.linger = .zero
         change(&settings)
-        guard let servers = BootstrapServers("localhost:9092") else { preconditionFailure() }
-        var cluster = ClusterConfiguration(servers: servers)
-        cluster.backoffMilliseconds = 100...1000
+        let files = PosixFileSystem()
+        guard let cluster = try? KafkaSettings("localhost:9092").clusterConfiguration(files: files)
+        else { preconditionFailure() }
         machine = ProducerMachine(
             ProducerLimits(settings, cluster, transactionalID: transactionalID, seed: 0))
         self.leaders = leaders.map { ($0, 0) }
@@ -61,10 +61,10 @@ final class ProducerRig {
             topic: "t", key: key.map { KafkaBytes($0) }, value: KafkaBytes(value),
             partition: partition.map { Int32($0) })
         let submission = ProducerMachine.Submission(
-            record: record, timestamp: Timestamp(1),
+            timestamp: Timestamp(1),
             callback: { [results] result in results.change { $0.append((value, result)) } },
             isWatchedByFlush: isWatchedByFlush)
-        let admission = try machine.append(submission) { [now] in now }
+        let admission = try machine.append(record, submission) { [now] in now }
         settle()
         if case .waiting(let id) = admission { return id }
         return nil

@@ -196,6 +196,20 @@ struct ProducerRuleTests {
         #expect(try librdkafka.sent.map(\.partition) == [8])
     }
 
+    @Test(
+        "rule 5: keys land where Java's producer puts them, by the hashes in Kafka's tests",
+        arguments: [
+            ("21", -973_932_308), ("foobar", -790_332_482), ("abc", 479_470_107),
+            ("a-little-bit-long-string", -985_981_536),
+            ("a-little-bit-longer-string", -1_486_304_829),
+            ("lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
+        ] as [(String, Int32)])
+    func javaKeys(key: String, hash: Int32) throws {
+        let rig = ProducerRig(leaders: Array(repeating: 1, count: 997))
+        try rig.append("a", key: key)
+        #expect(try rig.sent.map(\.partition) == [(hash & .max) % 997])
+    }
+
     @Test("rule 5: an empty key is hashed, and only null means no key")
     func emptyKey() throws {
         let rig = ProducerRig(leaders: Array(repeating: 1, count: 12))

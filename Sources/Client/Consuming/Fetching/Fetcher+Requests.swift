@@ -2,6 +2,9 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 extension Fetcher {
+    /// A connection accepts responses of up to 100 MiB. This leaves room for what surrounds the records.
+    private static let fetchLimit = 90 << 20
+
     /// The readers for which one broker has work, by the kind of request.
     private struct Work {
         var lookups: [Int] = []
@@ -157,7 +160,8 @@ extension Fetcher {
         var request = FetchRequest()
         request.maxWaitMs = Int32(clamping: settings.fetchMaxWait.milliseconds)
         request.minBytes = Int32(clamping: settings.fetchMinBytes)
-        request.maxBytes = Int32(clamping: min(settings.fetchMaxBytes, settings.readAheadBytes))
+        request.maxBytes = Int32(
+            min(settings.fetchMaxBytes, settings.readAheadBytes, Self.fetchLimit))
         request.isolationLevel = settings.readsCommitted ? 1 : 0
         request.rackId = settings.rack ?? ""
         links[broker, default: Link()].session.fill(

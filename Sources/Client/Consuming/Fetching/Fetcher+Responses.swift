@@ -178,7 +178,7 @@ extension Fetcher {
     }
 
     private mutating func accepted(_ place: Int) {
-        readers[place].backoff = Backoff()
+        readers[place].backoff = RetryPauses()
         if readers[place].isInRange { return }
         readers[place].isInRange = true
         if readers[place].isFinished { finishes += 1 }
@@ -236,19 +236,24 @@ extension Fetcher {
     }
 
     private mutating func outOfRange(_ place: Int, isFromLeader: Bool, now: MonotonicTime) {
-        let offset = readers[place].fetchPosition.offset
+        let (partition, offset) = (readers[place].partition, readers[place].fetchPosition.offset)
         if !isFromLeader {
             // A follower may only be behind.
             readers[place].replica = nil
-            readers[place].backoff.failed(at: now, settings)
+            readers[place].backoff.failed(at: now, settings.retryDelays)
+        } else if readers[place].isAheadOfLeader, !readers[place].backoff.hasLasted(60_000, at: now)
+        {
+            // This leader has been replaced and does not know it. The limit is for an offset that
+            // comes from another log.
+            failed(place, .refused(.fencedLeaderEpoch, "partition \(partition)"), now: now)
         } else if readers[place].hasBuffer {
             readers[place].state = .draining
         } else if settings.resetsOutOfRange, let start = settings.start?.kind, !start.isOffset {
             restart(place, .lookingUp(start))
             readers[place].lost = (.outOfRange, offset)
-            readers[place].backoff.failed(at: now, settings)
+            readers[place].backoff.failed(at: now, settings.retryDelays)
         } else {
-            readers[place].state = .failed(.outOfRange(readers[place].partition, offset))
+            readers[place].state = .failed(.outOfRange(partition, offset))
         }
     }
 }

@@ -109,7 +109,7 @@ struct Fetcher: Sendable {
     mutating func restart(_ place: Int, _ state: PartitionReader.State) {
         let serial = nextSerial()
         readers[place].restart(state, serial: serial)
-        readers[place].backoff = Backoff()
+        readers[place].backoff = RetryPauses()
     }
 
     /// What was read ahead is kept, so that pausing for a moment is cheap.
@@ -117,7 +117,7 @@ struct Fetcher: Sendable {
         for place in partitions.compactMap({ places[$0] })
         where readers[place].isPaused != isPaused {
             readers[place].isPaused = isPaused
-            readers[place].backoff = Backoff()
+            readers[place].backoff = RetryPauses()
             if isPaused { readers[place].version = nextSerial() }
         }
     }

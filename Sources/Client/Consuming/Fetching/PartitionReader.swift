@@ -30,7 +30,7 @@ struct PartitionReader: Sendable {
     /// False during the hooks of a rebalance.
     var isActive = false
     var isPaused = false
-    var backoff = Backoff()
+    var backoff = RetryPauses()
 
     var topicID = TopicID.zero
     var leader: BrokerID?
@@ -87,6 +87,9 @@ struct PartitionReader: Sendable {
         fetchPosition.epoch >= .zero && leaderEpoch >= .zero
             && fetchPosition.epoch != leaderEpoch && validatedEpoch != leaderEpoch
     }
+
+    /// Whether the position comes from a newer leader than the one in the metadata.
+    var isAheadOfLeader: Bool { leaderEpoch >= .zero && fetchPosition.epoch > leaderEpoch }
 
     /// Drops what was read ahead, and discards responses in flight.
     mutating func dropBuffer(serial: Int) {

@@ -5,7 +5,8 @@ internal import ApusRecordFormat
 ///
 /// It lives as long as the producer, whatever the metadata says, so that `next` is never forgotten.
 ///
-/// `@unchecked Sendable`: the machine's lock guards it.
+/// `@unchecked Sendable`: the machine's lock guards it. What each record touches has no checks of
+/// exclusive access: no access to it lasts beyond one statement of the machine.
 final class PartitionQueue: @unchecked Sendable {
     /// A broker recognises the last five batches of a producer when they come again.
     static let windowLimit = 5
@@ -19,19 +20,20 @@ final class PartitionQueue: @unchecked Sendable {
     var window: [ProducerBatch] = []
     var unsent = Queue<ProducerBatch>()
     /// The last of `unsent`, while it takes more records.
-    var open: ProducerBatch?
+    @safe @exclusivity(unchecked) var open: ProducerBatch?
     /// Whether it is in the machine's list of partitions with work.
     var isActive = false
     /// The size of the last batch, as a guess for the next.
     var lastBatchBytes = 0
     /// Bytes of keyless records that the sticky partitioner has put here.
-    var stickyBytes = 0
+    @safe @exclusivity(unchecked) var stickyBytes = 0
 
     /// Requests with a batch of this partition, which all go to `inFlightBroker`.
     var inFlight = 0
     var inFlightBroker = BrokerID.none
+    /// The end of the last of `pauses`, unless an error calls for a shorter one.
     var retryAt = MonotonicTime(nanoseconds: .min)
-    var failuresInARow = 0
+    var pauses = RetryPauses()
     /// Why it makes no progress. A batch that times out reports this.
     var lastError: ClientError?
 
@@ -86,14 +88,15 @@ final class PartitionQueue: @unchecked Sendable {
 
 /// A topic as a producer knows it.
 ///
-/// `@unchecked Sendable`: the machine's lock guards it.
+/// `@unchecked Sendable`: the machine's lock guards it. What each record touches has no checks of
+/// exclusive access: no access to it lasts beyond one statement of the machine.
 final class TopicQueue: @unchecked Sendable {
     let name: String
     var id = TopicID.zero
     /// Never shrinks. Only the first `count` exist.
-    var partitions: [PartitionQueue] = []
+    @safe @exclusivity(unchecked) var partitions: [PartitionQueue] = []
     /// 0 until the first metadata, and again once the metadata of an unused topic is too old.
-    var count = 0
+    @safe @exclusivity(unchecked) var count = 0
     /// Callers that wait for the first metadata, in order.
     var waiters: [ProducerMachine.WaitID] = []
 
@@ -101,7 +104,8 @@ final class TopicQueue: @unchecked Sendable {
     var needsLookup = false
     /// The earliest time for the next lookup.
     var lookupAt = MonotonicTime(nanoseconds: .min)
-    var lookupsInARow = 0
+    /// The lookups since the last acknowledgement.
+    var lookups = RetryPauses()
     var expiresAt = MonotonicTime(nanoseconds: .max)
     /// Whether a batch was begun since the last metadata.
     var wasUsed = false
@@ -109,7 +113,7 @@ final class TopicQueue: @unchecked Sendable {
     var lastError: ClientError?
 
     /// Where the last record went that the sticky or the round-robin partitioner placed.
-    var cursor = 0
+    @safe @exclusivity(unchecked) var cursor = 0
 
     init(_ name: String) { self.name = name }
 

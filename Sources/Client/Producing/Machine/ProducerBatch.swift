@@ -5,6 +5,7 @@ internal import ApusRecordFormat
 ///
 /// `@unchecked Sendable`: the machine's lock guards it, with two exceptions. While the batch is in
 /// flight, only its sender touches `builder` and `encoded`. Once it is complete, nothing changes.
+/// What each record touches has no checks of exclusive access: no access to it calls back.
 final class ProducerBatch: @unchecked Sendable {
     enum State {
         case waiting
@@ -26,17 +27,17 @@ final class ProducerBatch: @unchecked Sendable {
     /// The index in `outcome` of the first record. Above 0 only after a split.
     let firstIndex: Int
     private let format: BatchFormat
-    private var builder: RecordBatchBuilder?
+    @safe @exclusivity(unchecked) private var builder: RecordBatchBuilder?
     private var encoded: Bytes?
 
-    private(set) var count = 0
+    @safe @exclusivity(unchecked) private(set) var count = 0
     /// Before compression.
-    private(set) var sizeInBytes = RecordBatchHeader.size
+    @safe @exclusivity(unchecked) private(set) var sizeInBytes = RecordBatchHeader.size
     /// What the batch takes of `buffer.memory`.
-    private(set) var reservedBytes: Int
+    @safe @exclusivity(unchecked) private(set) var reservedBytes: Int
     private(set) var callbacks: [Callback] = []
     /// Whether it has a record whose failure `flush` has to report.
-    var isWatchedByFlush = false
+    @safe @exclusivity(unchecked) var isWatchedByFlush = false
 
     var state = State.waiting
     /// The producer id, epoch and first sequence. nil until it is first sent.

@@ -4,9 +4,8 @@ internal import ApusRecordFormat
 // Taking records, back-pressure and flushing.
 
 extension ProducerMachine {
-    /// A record, and who learns of its result.
+    /// A record's time, and who learns of its result.
     struct Submission: Sendable {
-        var record: ProducerRecord
         var timestamp: Timestamp
         var callback: DeliveryCallback?
         /// False if the caller receives the result itself.
@@ -16,7 +15,7 @@ extension ProducerMachine {
     struct Waiter: Sendable {
         let topic: TopicQueue
         /// nil if the caller only waits for the topic's metadata.
-        let submission: Submission?
+        let pending: (record: ProducerRecord, submission: Submission)?
         let deadline: MonotonicTime
     }
 
@@ -42,17 +41,16 @@ extension ProducerMachine {
     ///
     /// - Parameter now: not called for a record that fits into an open batch.
     mutating func append(
-        _ submission: Submission, now: () -> MonotonicTime
+        _ record: ProducerRecord, _ submission: Submission, now: () -> MonotonicTime
     ) throws(KafkaError) -> Admission {
-        let topic = try topic(named: submission.record.topic)
+        let topic = try topic(named: record.topic)
         guard topic.count > 0, waitersForRoom.isEmpty, bufferedBytes < limits.bufferBytes else {
-            var copy = submission
-            copy.record.key = submission.record.key?.detached()
-            copy.record.value = submission.record.value?.detached()
-            return .waiting(wait(for: topic, with: copy, now: now()))
+            var copy = record
+            (copy.key, copy.value) = (record.key?.detached(), record.value?.detached())
+            return .waiting(wait(for: topic, with: (copy, submission), now: now()))
         }
         let before = batchCount
-        let (delivery, hasWork) = try place(submission, in: topic, now: now)
+        let (delivery, hasWork) = try place(record, submission, in: topic, now: now)
         if hasWork { advance(now: now(), sparing: batchCount > before ? batchCount : nil) }
         return .accepted(delivery)
     }
@@ -104,32 +102,38 @@ extension ProducerMachine {
 
     /// - Returns: also whether `advance` may now have something to do.
     private mutating func place(
-        _ submission: Submission, in topic: TopicQueue, now: () -> MonotonicTime
+        _ record: ProducerRecord, _ submission: Submission, in topic: TopicQueue,
+        now: () -> MonotonicTime
     ) throws(KafkaError) -> (Delivery, hasWork: Bool) {
-        let size = submission.record.sizeLimit
+        let size = record.sizeLimit
         guard size <= Self.recordLimit else { throw .recordTooLarge(size) }
-        let previous = topic.partitions[topic.cursor]
-        let partition = try partition(for: submission.record, size: size, in: topic)
-        if let open = partition.open, open.sizeInBytes + size > limits.batchBytes {
+        let previous = topic.cursor
+        let partition = try partition(for: record, size: size, in: topic)
+        let (batch, isFirst): (ProducerBatch, Bool)
+        if let open = partition.open, open.sizeInBytes + size <= limits.batchBytes {
+            (batch, isFirst) = (open, false)
+        } else {
             partition.seal()
+            (batch, isFirst) = (beginBatch(in: partition, for: size, now: now()), true)
         }
-        let isFirst = partition.open == nil
-        let batch = partition.open ?? beginBatch(in: partition, for: size, now: now())
-        collectHeaders(of: submission.record)
+        if !headers.isEmpty || !record.headers.isEmpty || !record.rawHeaders.isEmpty {
+            collectHeaders(of: record)
+        }
         bufferedBytes += batch.append(
-            timestamp: submission.timestamp, key: submission.record.key?.bytes,
-            value: submission.record.value?.bytes, headers: headers, callback: submission.callback)
+            timestamp: submission.timestamp, key: record.key?.bytes,
+            value: record.value?.bytes, headers: headers, callback: submission.callback)
         bufferedRecords += 1
         if submission.isWatchedByFlush { batch.isWatchedByFlush = true }
         let isFull = batch.sizeInBytes >= limits.batchBytes
         if isFull { partition.seal() }
         let delivery = Delivery(
             batch.outcome, index: batch.count - 1, timestamp: submission.timestamp)
-        return (delivery, (isFirst || isFull) && (hasWork(partition) || hasWork(previous)))
+        guard isFirst || isFull else { return (delivery, false) }
+        return (delivery, hasWork(partition) || hasWork(topic.partitions[previous]))
     }
 
-    private mutating func collectHeaders(of record: ProducerRecord) {
-        if !headers.isEmpty { headers.removeAll(keepingCapacity: true) }
+    @inline(never) private mutating func collectHeaders(of record: ProducerRecord) {
+        headers.removeAll(keepingCapacity: true)
         for (index, header) in record.headers.enumerated() {
             if index == headerNames.count { headerNames.append(("", .empty)) }
             if headerNames[index].text != header.name.exact {
@@ -173,7 +177,7 @@ extension ProducerMachine {
         }
     }
 
-    private mutating func beginBatch(
+    @inline(never) private mutating func beginBatch(
         in partition: PartitionQueue, for size: Int, now: MonotonicTime
     ) -> ProducerBatch {
         // Reserving the size of the last batch avoids growing, but must leave room for others.
@@ -199,11 +203,11 @@ extension ProducerMachine {
     // MARK: Waiting
 
     private mutating func wait(
-        for topic: TopicQueue, with submission: Submission?, now: MonotonicTime
+        for topic: TopicQueue, with pending: (ProducerRecord, Submission)?, now: MonotonicTime
     ) -> WaitID {
         waitCount += 1
         waiters[waitCount] = Waiter(
-            topic: topic, submission: submission,
+            topic: topic, pending: pending,
             deadline: now.adding(milliseconds: limits.blockMilliseconds))
         waitersByAge.append(waitCount)
         enqueue(waitCount, for: topic)
@@ -217,7 +221,7 @@ extension ProducerMachine {
         if topic.count == 0 {
             topic.waiters.append(id)
             topic.needsLookup = true
-        } else if waiter.submission == nil {
+        } else if waiter.pending == nil {
             resume(id, with: .success(nil))
         } else {
             waitersForRoom.append(id)
@@ -227,13 +231,13 @@ extension ProducerMachine {
     /// Gives free room to the callers that have waited longest, and fails those whose time is up.
     mutating func admitWaiters(now: MonotonicTime) {
         while let id = waitersForRoom.first {
-            if let waiter = waiters[id], let submission = waiter.submission {
+            if let waiter = waiters[id], let (record, submission) = waiter.pending {
                 guard bufferedBytes < limits.bufferBytes else { break }
                 if waiter.topic.count == 0 {
                     enqueue(id, for: waiter.topic)
                 } else {
                     do {
-                        let (delivery, _) = try place(submission, in: waiter.topic) { now }
+                        let (delivery, _) = try place(record, submission, in: waiter.topic) { now }
                         resume(id, with: .success(delivery))
                     } catch {
                         resume(id, with: .failure(error))

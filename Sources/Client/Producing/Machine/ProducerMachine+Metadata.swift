@@ -47,8 +47,8 @@ extension ProducerMachine {
         for name in names {
             guard let topic = topics[name] else { continue }
             topic.isBeingLookedUp = false
-            topic.lookupsInARow += 1
-            topic.lookupAt = retryTime(after: topic.lookupsInARow, now: now)
+            let pause = topic.lookups.failed(at: now, limits.retryMilliseconds)
+            topic.lookupAt = now.adding(milliseconds: pause)
             do {
                 let found = try result.get().topic(name)
                 if found.partitions.isEmpty { throw ClientError.missing(.topic(name)) }
@@ -76,7 +76,7 @@ extension ProducerMachine {
         for told in found.partitions where (0..<topic.count).contains(Int(told.index.rawValue)) {
             let partition = topic.partitions[Int(told.index.rawValue)]
             // Without topic ids, an older epoch may belong to a new topic of the same name.
-            let mayBeNewTopic = topic.id == .zero && partition.failuresInARow > 1
+            let mayBeNewTopic = topic.id == .zero && partition.pauses.failures > 1
             let isStale = told.leaderEpoch != .none && told.leaderEpoch < partition.leaderEpoch
             if isStale, !mayBeNewTopic { continue }
             (partition.leader, partition.leaderEpoch) = (told.leader, told.leaderEpoch)
@@ -114,7 +114,7 @@ extension ProducerMachine {
             topic.missingSince = since
             // Kafka reports a topic as missing for a moment while it creates it.
             let limit =
-                topic.count == 0 ? limits.patienceMilliseconds : Self.missingTopicMilliseconds
+                topic.count == 0 ? limits.newTopicMilliseconds : Self.missingTopicMilliseconds
             isFinal = now.milliseconds(since: since) >= limit
         }
         for partition in topic.partitions where partition.isActive { partition.lastError = error }

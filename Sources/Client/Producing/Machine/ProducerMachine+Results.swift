@@ -107,26 +107,25 @@ extension ProducerMachine {
         partition.leader = BrokerID(hint.leaderId)
         partition.leaderEpoch = LeaderEpoch(hint.leaderEpoch)
         // Brokers that keep naming each other must not cause a busy loop.
-        if partition.failuresInARow <= PartitionQueue.windowLimit { partition.retryAt = now }
+        if partition.pauses.failures <= PartitionQueue.windowLimit { partition.retryAt = now }
     }
 
     private func acknowledge(_ sent: SentBatch, _ position: BatchPosition, now: MonotonicTime) {
         sent.batch.state = .settled(.success(position))
         sent.partition.acknowledgedAt = sent.topicID == sent.partition.topic.id ? now : nil
-        sent.partition.failuresInARow = 0
+        sent.partition.pauses = RetryPauses()
         sent.partition.lastError = nil
-        sent.partition.topic.lookupsInARow = 0
+        sent.partition.topic.lookups = RetryPauses()
     }
 
     private mutating func retryOrFail(
         _ sent: SentBatch, _ error: ClientError, countsAsRetry: Bool = true, now: MonotonicTime
     ) {
         let (batch, partition) = (sent.batch, sent.partition)
-        // BROKER_NOT_AVAILABLE here means that the leader has left the metadata.
-        var isRetriable = error.isRetriable || error.isRefusal(.brokerNotAvailable)
+        var isRetriable = error.isRetriable
         if case .unreachable(_, _, _, wasReached: false) = error {
             // The address that it advertises is probably wrong.
-            isRetriable = now.milliseconds(since: batch.created) < limits.patienceMilliseconds
+            isRetriable = now.milliseconds(since: batch.created) < limits.unreachedMilliseconds
         }
         partition.acknowledgedAt = nil
         // The end of the previous transaction is still being written, which takes a moment.
@@ -141,10 +140,9 @@ extension ProducerMachine {
         }
         partition.lastError = error
         // The batches of one window fail together, which counts once.
-        if partition.retryAt <= now { partition.failuresInARow += 1 }
-        partition.retryAt =
-            isBrief
-            ? now.adding(milliseconds: 20) : retryTime(after: partition.failuresInARow, now: now)
+        guard partition.retryAt <= now else { return }
+        let pause = partition.pauses.failed(at: now, limits.retryMilliseconds)
+        partition.retryAt = now.adding(milliseconds: isBrief ? 20 : pause)
     }
 
     private mutating func split(_ sent: SentBatch, _ error: ClientError) {

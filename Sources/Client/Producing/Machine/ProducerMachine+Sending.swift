@@ -28,7 +28,7 @@ extension ProducerMachine {
 
     private mutating func requestIdentity(now: MonotonicTime) {
         guard limits.isIdempotent, limits.transactionalID == nil, identity == nil,
-            !isRequestingIdentity, bufferedRecords > 0, identityRetryAt <= now
+            !isRequestingIdentity, bufferedRecords > 0, identityPauses.isDue(at: now)
         else { return }
         isRequestingIdentity = true
         effects.append(.requestIdentity)
@@ -40,10 +40,9 @@ extension ProducerMachine {
         isRequestingIdentity = false
         switch result {
         case .success(let new):
-            (identity, identityFailures) = (new, 0)
+            (identity, identityPauses) = (new, RetryPauses())
         case .failure(let error):
-            identityFailures += 1
-            identityRetryAt = retryTime(after: identityFailures, now: now)
+            identityPauses.failed(at: now, limits.retryMilliseconds)
             for partition in active {
                 partition.lastError = error
                 if error.isRetriable { continue }

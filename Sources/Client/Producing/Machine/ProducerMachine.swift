@@ -76,8 +76,7 @@ struct ProducerMachine: ~Copyable, Sendable {
 
     var identity: ProducerIdentity?
     var isRequestingIdentity = false
-    var identityRetryAt = MonotonicTime(nanoseconds: .min)
-    var identityFailures = 0
+    var identityPauses = RetryPauses()
     /// nil unless the producer is transactional and has begun a transaction.
     var transaction: TransactionScope?
 
@@ -138,28 +137,16 @@ struct ProducerMachine: ~Copyable, Sendable {
     }
 
     private func nextDeadline(after now: MonotonicTime) -> MonotonicTime? {
-        var earliest = MonotonicTime(nanoseconds: .max)
-        func consider(_ time: MonotonicTime?) {
-            if let time, time > now { earliest = min(earliest, time) }
-        }
+        var wake = WakeUpTime(after: now)
         for partition in active {
-            consider(partition.oldest?.created.adding(milliseconds: limits.deliveryMilliseconds))
-            consider(partition.open?.created.adding(milliseconds: limits.lingerMilliseconds))
-            consider(partition.retryAt)
+            wake.isDue(partition.oldest?.created.adding(milliseconds: limits.deliveryMilliseconds))
+            wake.isDue(partition.open?.created.adding(milliseconds: limits.lingerMilliseconds))
+            wake.isDue(partition.retryAt)
         }
-        for topic in topicList { consider(topic.needsLookup ? topic.lookupAt : topic.expiresAt) }
-        if !active.isEmpty { consider(identityRetryAt) }
-        consider(waitersByAge.first.flatMap { waiters[$0]?.deadline })
-        return earliest.nanoseconds == .max ? nil : earliest
-    }
-
-    /// The end of the pause after `failures` failures in a row. It doubles each time, and varies by
-    /// a fifth so that clients that failed together do not retry together.
-    func retryTime(after failures: Int, now: MonotonicTime) -> MonotonicTime {
-        let range = limits.retryMilliseconds
-        let pause = min(range.lowerBound << Int64(min(max(failures - 1, 0), 16)), range.upperBound)
-        let percent = 80 + (now.nanoseconds / 1000).magnitude % 41
-        return now.adding(milliseconds: max(pause * Int64(percent) / 100, 1))
+        for topic in topicList { wake.isDue(topic.needsLookup ? topic.lookupAt : topic.expiresAt) }
+        if !active.isEmpty { wake.isDue(identityPauses.retryAt) }
+        wake.isDue(waitersByAge.first.flatMap { waiters[$0]?.deadline })
+        return wake.earliest?.nanoseconds == .max ? nil : wake.earliest
     }
 }
 
@@ -181,8 +168,10 @@ struct ProducerLimits: Sendable {
     /// The first pause before a retry, and the longest.
     var retryMilliseconds: ClosedRange<Int64>
     var metadataAgeMilliseconds: Int64
-    /// How long to wait for a topic that was never seen, or for a broker that was never reached.
-    var patienceMilliseconds: Int64
+    /// How long to wait for a topic that was never seen.
+    var newTopicMilliseconds: Int64
+    /// How long to wait for a broker that was never reached.
+    var unreachedMilliseconds: Int64
     /// Decides which partition gets the first keyless records.
     var seed: Int
 }
