@@ -88,7 +88,7 @@ let package = Package(
             "Simulation",
             [
                 "ApusServer", "ApusCoordination", "LogCore", "ApusNetworking", "ApusWireProtocol",
-                "ApusRecordFormat", "ApusPrimitives", "CApusAllocations",
+                "ApusRecordFormat", "ApusPrimitives", "CApusAllocations", "ApusClient",
             ]),
 
         module(
@@ -182,6 +182,10 @@ let package = Package(
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("TidyTests", []),
+        // What the interop suite runs as a user's program, so it sees only the public API.
+        .executableTarget(
+            name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/ClientWorker",
+            packageAccess: false, swiftSettings: settings),
         // The tests of an example package. They run here because that package would build the server again.
         .testTarget(
             name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],

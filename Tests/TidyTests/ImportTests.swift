@@ -23,7 +23,7 @@ struct ImportTests {
         "ClientJSON": ["Client", "Foundation"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Primitives", "CAllocations",
+            "Primitives", "CAllocations", "Client",
         ],
         "brokerd": ["Server"],
         "controllerd": ["Server"],

@@ -1,4 +1,4 @@
-/// What the command line asks of the simulated broker, cluster, transactions or quorum.
+/// What the command line asks of the simulated broker, cluster, transactions, client or quorum.
 struct SeedOptions {
     let subject: SeedSubject
     private(set) var plan = SeedPlan()
@@ -8,7 +8,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|transactions|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
+        "simulate [cluster|transactions|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject

@@ -6,6 +6,7 @@ enum SeedSubject: String {
     case broker = ""
     case cluster
     case transactions
+    case client
     case quorum
 
     /// Before the options, in the command that repeats a seed.
@@ -14,7 +15,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .transactions: Sabotage.allCases.map(\.rawValue)
+        case .broker, .cluster, .transactions, .client: Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
     }
@@ -47,6 +48,9 @@ enum SeedSubject: String {
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
                 ).run()
             ]
+        case .client:
+            let sabotage = Sabotage(rawValue: sabotage) ?? .none
+            runs = [try ClientSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
             runs = [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]

@@ -1,0 +1,96 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// A program that uses ApusClient, on a machine of its own.
+///
+/// It is the executor of the program's tasks and of the client's, and runs them as jobs of its event
+/// loop. So the whole client runs in virtual time, in an order that the seed decides.
+///
+/// States: *running*; *stopping*, once its task is cancelled; *ended*.
+///
+/// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
+final class ClientProcess: TaskExecutor, @unchecked Sendable {
+    typealias Program = @Sendable (ClientProcess, Kafka) async throws -> Void
+
+    /// Also the name of its host.
+    let name: String
+    let random: SeededRandomSource
+    private let lifetime = Lifetime()
+    private let network: SimulatedNetwork
+    private let world: World
+    private let judge: Judge
+    private let trace: (any LogSink)?
+    private var task: Task<Void, Never>?
+    private(set) var hasEnded = false
+
+    init(_ name: String, in scene: ClusterScene, seed: UInt64) {
+        (self.name, judge, trace) = (name, scene.judge, scene.trace)
+        random = SeededRandomSource(seed: seed)
+        network = SimulatedNetwork(
+            fabric: scene.fabric, host: name, lifetime: lifetime, loops: 1, seed: random.next())
+        world =
+            SimulatedWorld(disk: SimulatedDisk(), clock: scene.agenda.clock, seed: random.next())
+            .world
+    }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        // Safe: the job runs once, and the closure keeps its executor alive.
+        network.loops[0].execute { unsafe job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+    }
+
+    /// Runs `program` until it returns or is stopped. After an error that `isExpected`, it runs again
+    /// with a new client.
+    func start(
+        _ settings: KafkaSettings, isExpected: @escaping @Sendable (KafkaError) -> Bool,
+        _ program: @escaping Program
+    ) {
+        task = Task(executorPreference: self) { [self] in
+            while !Task.isCancelled {
+                do {
+                    try await run(program, settings)
+                    break
+                } catch let error as KafkaError where isExpected(error) || Task.isCancelled {
+                    note("starts again: \(error)")
+                    await sleep(100...1000)
+                } catch {
+                    judge.require(Task.isCancelled, "\(name) has thrown: \(error)")
+                    break
+                }
+            }
+            note("has ended")
+            hasEnded = true
+        }
+    }
+
+    private func run(_ program: Program, _ settings: KafkaSettings) async throws {
+        let kafka = try Kafka(settings, world: world, host: (network, self))
+        let events = kafka.events
+        async let logged: Void = {
+            for await event in events { note("\(event)") }
+        }()
+        try await kafka.run { try await program(self, $0) }
+        await logged
+    }
+
+    func stop() { task?.cancel() }
+
+    /// Nothing of it runs until then.
+    func pause(until time: MonotonicTime) { lifetime.pause(until: time) }
+
+    /// Lets go of its connections and timers.
+    func discard() { network.die(isSilent: true) }
+
+    /// For the program. Cancellation does not end it.
+    func sleep(_ milliseconds: ClosedRange<Int64>) async {
+        let loop = network.loops[0]
+        judge.require(loop.isCurrent, "a task of \(name) runs outside the simulator")
+        let time = milliseconds.lowerBound + Int64(random.below(milliseconds.count))
+        await withCheckedContinuation { done in
+            _ = loop.schedule(at: loop.now.adding(milliseconds: time)) { done.resume() }
+        }
+    }
+
+    func note(_ text: @autoclosure () -> String) { trace?(.info, "\(name): \(text())") }
+}
