@@ -21,12 +21,17 @@ PARTITIONS = 12
 
 
 class Member:
-    """A process of `clients/member.py`, and what it has processed."""
+    """A process of `clients/member.py`, and what it has processed.
+
+    A `client` that is a path is the program of Tests/ClientWorker.
+    """
 
     def __init__(self, client, address, group, topic, strategy):
-        program = Path(clients.member.__file__)
+        program = [sys.executable, clients.member.__file__, client]
+        if isinstance(client, Path):
+            program = [client, "member"]
         self.process = subprocess.Popen(
-            [sys.executable, str(program), client, address, group, topic, strategy],
+            [*program, address, group, topic, strategy],
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -103,9 +108,9 @@ class Crowd:
     def values(self) -> list:
         return self.feeding.values
 
-    def join(self, count=1, strategy=None) -> list:
+    def join(self, count=1, strategy=None, client=None) -> list:
         """Starts members, and does not wait for what comes of it."""
-        arguments = (*self.arguments[:-1], strategy or self.arguments[-1])
+        arguments = (client or self.arguments[0], *self.arguments[1:-1], strategy or self.arguments[-1])
         members = [Member(*arguments) for _ in range(count)]
         self.all += members
         self.members += members

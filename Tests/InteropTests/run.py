@@ -13,6 +13,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/interop", description=__doc__)
     parser.add_argument("--brokerd", help="the brokerd to run")
     parser.add_argument("--apus", default="apus", help="the apus command; else that on PATH")
+    parser.add_argument("--worker", help="the program of Tests/ClientWorker")
     parser.add_argument("--bootstrap", metavar="HOST:PORT", help="use this running Kafka instead")
     parser.add_argument("--short", action="store_true", help="less data, fewer clients a case")
     parser.add_argument("--only", metavar="PATTERN", help="cases whose name contains this")
@@ -39,7 +40,7 @@ def main() -> int:
     logging.basicConfig(level=logging.INFO if options.verbose else logging.CRITICAL)
     with harness.scratch_folder(options.keep) as folder:
         context = harness.Context(
-            options.brokerd, options.apus, folder, options.short, options.bootstrap
+            options.brokerd, options.apus, folder, options.short, options.bootstrap, options.worker
         )
         try:
             return harness.run(context, chosen, options.verbose)

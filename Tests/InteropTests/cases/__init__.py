@@ -20,6 +20,7 @@ MODULES = (
     "bad_input",
     "groups",
     "transactions",
+    "swift_client",
     "frozen",
     "three_brokers",
     "reassignment",
