@@ -25,7 +25,7 @@ struct ImportTests {
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Codecs"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Primitives", "CAllocations",
+            "Primitives", "CAllocations", "Client",
         ],
         "brokerd": ["Server"],
         "controllerd": ["Server"],
