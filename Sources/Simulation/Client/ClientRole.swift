@@ -127,10 +127,11 @@ enum ClientRole: Equatable {
 extension RecordCodec<ClientLedger.Value> {
     fileprivate static var text: Self {
         Self(
-            encode: { KafkaBytes($0.description) },
+            encode: { Array($0.description.utf8) },
             decode: { bytes in
-                let numbers = bytes.description.split(separator: ":").compactMap { Int($0) }
-                guard numbers.count == 2 else { throw Violation("no writer wrote \(bytes)") }
+                let text = String(decoding: bytes, as: UTF8.self)
+                let numbers = text.split(separator: ":").compactMap { Int($0) }
+                guard numbers.count == 2 else { throw Violation("no writer wrote \(text)") }
                 return ClientLedger.Value(writer: numbers[0], number: numbers[1])
             })
     }

@@ -33,7 +33,7 @@ struct BackupManifest: Sendable {
     /// Zero if unknown.
     var store: UUID128
     var run: UUID128
-    /// By path, relative to the backup's directory.
+    /// By path, relative to the backup's directory. Paths are ASCII (`isValid`).
     var entries: [String: Entry] = [:]
 
     var paths: [String] { entries.keys.sorted() }

@@ -9,7 +9,7 @@ struct BackupWriter {
     private let source: String
     private let target: String
     private let files: any FileSystem
-    /// The files of the last backup that are intact.
+    /// The files of the last backup that are intact, by their ASCII paths.
     private let previous: [String: BackupManifest.Entry]
     private(set) var manifest: BackupManifest
     private(set) var summary = LogStore.BackupSummary()

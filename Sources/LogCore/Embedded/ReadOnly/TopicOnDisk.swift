@@ -33,6 +33,7 @@ struct TopicOnDisk: Sendable {
     private static func list(
         in root: String, _ files: any FileSystem, named wanted: String?, _ catalog: TopicCatalog
     ) throws -> [TopicOnDisk] {
+        // Topic names are ASCII.
         var found: [String: [Int]] = [:]
         for name in try files.list(root) {
             guard case .live(let id) = PartitionDirectoryName(name), wanted ?? id.topic == id.topic,
