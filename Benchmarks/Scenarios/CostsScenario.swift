@@ -26,10 +26,10 @@ struct CostsScenario: Scenario {
             case .produce: [11_350, 2.3, 150]
             case .fetch: [23_800, 16.6, 1650]
             case .commit: [75_000, 41, 4900]
-            case .transaction: [365_000, 130, 17_500]
-            case .append: [6300, 2.1, 240]
+            case .transaction: [365_000, 133, 17_500]
+            case .append: [6480, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
-            case .read: [7150, 5.1, 8800]
+            case .read: [7360, 5.1, 8800]
             }
         }
 
