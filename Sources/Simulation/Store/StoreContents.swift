@@ -21,7 +21,9 @@ struct StoreContents: Sendable, Equatable {
                 settings: partition.topic.settings,
                 offsets: try partition.startOffset..<partition.endOffset,
                 records: try partition.allRecords())
-            for cursor in cursors { found.cursors[cursor.name] = try cursor.position(of: partition) }
+            for cursor in cursors {
+                found.cursors[cursor.name] = try cursor.position(of: partition)
+            }
             if found.settings.indexesKeys { try partition.checkKeyIndex(against: found.records) }
             partitions[partition.name] = found
         }

@@ -49,7 +49,8 @@ extension StoreRound {
         note("a transaction in \(writes.map(\.partition.name))")
         try store.transaction { transaction in
             for write in writes {
-                try transaction.append([NewRecord(write.value, key: write.key)], to: write.partition)
+                try transaction.append(
+                    [NewRecord(write.value, key: write.key)], to: write.partition)
             }
         }
     }
@@ -96,7 +97,9 @@ extension StoreRound {
     private func prepare(_ partitions: [LogPartition]) -> [Write] {
         serial += 1
         let value = RecordBytes("\(serial) " + String(repeating: "x", count: random.below(300)))
-        let writes = partitions.map { Write(partition: $0, key: LogPartition.keys[random.below(4)], value: value) }
+        let writes = partitions.map {
+            Write(partition: $0, key: LogPartition.keys[random.below(4)], value: value)
+        }
         pending = writes.map { ($0.partition.name, $0.key, $0.value) }
         return writes
     }

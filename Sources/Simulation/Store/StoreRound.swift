@@ -275,7 +275,8 @@ package final class StoreRound: @unchecked Sendable {
         deletedTopics = []
         for partition in try opened().topics().flatMap(\.partitions) {
             let stored = contents.partitions[partition.name]
-            let followed = try follower?.store.topic(partition.topic.name).partition(partition.index)
+            let followed = try follower?.store.topic(partition.topic.name).partition(
+                partition.index)
             try require(
                 try followed?.position(ofCursor: Self.cursor) == stored?.cursors[Self.cursor]
                     && followed?.offsets() == stored?.offsets,
