@@ -44,7 +44,7 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     /// with a new client.
     func start(
         _ settings: KafkaSettings, isExpected: @escaping @Sendable (KafkaError) -> Bool,
-        _ program: @escaping Program
+        program: @escaping Program
     ) {
         task = Task(executorPreference: self) { [self] in
             while !Task.isCancelled {

@@ -115,7 +115,9 @@ package final class ClientSeed: NodesSeed {
 
     private func lowerTransactionVersion() throws(Violation) {
         let process = makeProcess("operator")
-        process.start(KafkaSettings(servers), isExpected: { _ in false }) { _, kafka in
+        process.start(KafkaSettings(servers)) { _ in
+            false
+        } program: { _, kafka in
             try await Admin(kafka.cluster).update(
                 FeatureUpdate([("transaction.version", 1)], .downgrade, isTrial: false))
         }
@@ -170,8 +172,9 @@ package final class ClientSeed: NodesSeed {
 
     private func start(_ role: ClientRole) -> ClientProcess {
         let process = makeProcess(role.name)
-        process.start(settings(of: role), isExpected: { role.expects($0) }) {
-            [ledger, partitions] in
+        process.start(settings(of: role)) {
+            role.expects($0)
+        } program: { [ledger, partitions] in
             try await role.run(in: $0, with: $1, ledger, partitions: partitions)
         }
         return process
