@@ -153,7 +153,9 @@ private struct NodeCycles {
             separator: "\n")
         func size(_ type: String) throws -> Int {
             let line = lines.last { $0.contains("type=\"\(type)\"") }
-            return try #require(line?.split(separator: "\"").dropLast().last.flatMap { Int($0) })
+            guard let text = line?.split(separator: "\"").dropLast().last, let size = Int(text)
+            else { throw FixtureError("malloc_info reports no total of type \(type)") }
+            return size
         }
         return try size("current") + size("mmap") - size("fast") - size("rest")
     }
