@@ -1,11 +1,11 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusRecordFormat
 import ApusTestSupport
 import Synchronization
 import Testing
 
 @testable import ApusCoordination
-@testable import ApusMetadata
 @testable import ApusRequests
 
 @Suite("A controller that founds a cluster")
