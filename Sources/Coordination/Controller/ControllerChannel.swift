@@ -96,7 +96,7 @@ package final class ControllerChannel: ControllerAccess, Sendable {
                 }
             }
         }
-        guard let leader = quorum.machine.knownLeader, let link = peers.link(to: leader) else {
+        guard let leader = quorum.activeController, let link = peers.link(to: leader) else {
             let refusal = Refusal(.notController, "no active controller is known")
             return tryAgain(attempt, refusal)
         }
@@ -143,7 +143,7 @@ package final class ControllerChannel: ControllerAccess, Sendable {
     private func checkLeader() {
         if case .leader = quorum.machine.role {
             use(nil)
-        } else if let next = quorum.machine.knownLeader.flatMap({ peers.link(to: $0) }) {
+        } else if let next = quorum.activeController.flatMap({ peers.link(to: $0) }) {
             use(next)
         }
         watchLeader()

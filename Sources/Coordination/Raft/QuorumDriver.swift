@@ -57,6 +57,8 @@ package final class QuorumDriver: Sendable {
         var isPaused = false
         /// Writes that have failed on a full disk and are being retried.
         var stalledWrites = 0
+        /// The last leader that announced itself while the machine took no requests for want of room.
+        var announced: QuorumRequest.BeginEpoch?
         var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void] = [:]
         var lastTicket: UInt64 = 0
         var stopped: (@Sendable () -> Void)?
@@ -132,6 +134,13 @@ package final class QuorumDriver: Sendable {
     /// Whether the disk is full and the reserve is used up, so that this node's metadata stands still.
     package var isWaitingForRoom: Bool { state.stalledWrites > 0 }
 
+    /// Where requests for the controller go. A node that waits for room needs it to give up its partitions.
+    var activeController: QuorumPeer? {
+        guard isWaitingForRoom, let announced = state.announced, announced.epoch >= machine.epoch
+        else { return machine.knownLeader }
+        return announced.leader
+    }
+
     /// Lets another voter lead, if this node leads and there is one. Returns whether it resigned.
     @discardableResult
     package func resign(because reason: String) -> Bool {
@@ -148,6 +157,7 @@ package final class QuorumDriver: Sendable {
     {
         loop.execute { [self] in
             if isWaitingForRoom {
+                if case .beginEpoch(let begin) = request { state.announced = begin }
                 // Requests must not pile up. The machine's epoch may not be on disk, so it is not named.
                 let answer = QuorumAnswer(error: .unknownLeaderEpoch, epoch: .zero, leader: nil)
                 return reply(complete(answer))

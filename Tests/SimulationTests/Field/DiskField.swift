@@ -14,8 +14,8 @@ final class DiskField {
     /// The topics with a replica on every node.
     var topics: [String] { ids.map { "led-by-\($0)" } }
 
-    init(of count: Int = 3, overrides: [String] = []) throws {
-        scene = try ClusterScene(of: count, seed: 1, overrides: overrides, sabotage: .none)
+    init(of count: Int = 3, overrides: [String] = [], seed: UInt64 = 1) throws {
+        scene = try ClusterScene(of: count, seed: seed, overrides: overrides, sabotage: .none)
         scene.fabric.weather = .calm
         ids = Array(1...Int32(count))
         callers = scene.nodes.map { [scene] in Caller(scene, to: $0) }

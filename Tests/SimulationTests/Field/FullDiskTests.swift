@@ -75,9 +75,10 @@ struct FullDiskTests {
         try field.requireWrites(within: 5000)
     }
 
-    @Test("the active controller resigns when not even the reserve is left")
-    func controllerResigns() throws {
-        let field = try DiskField()
+    /// The seed decides whether a vote or the new leader's announcement is the write that finds no room.
+    @Test("the active controller resigns when not even the reserve is left", arguments: 1...3)
+    func controllerResigns(seed: Int) throws {
+        let field = try DiskField(seed: UInt64(seed))
         let id = try field.activeController()
         let other = id % 3 + 1
         // Another program takes every byte that is freed.
