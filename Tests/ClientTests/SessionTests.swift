@@ -48,13 +48,14 @@ import Testing
             "sasl.oauthbearer.token.endpoint.url": "file://\(path)",
         ]
         try await withCluster(broker.endpoint, settings: settings, clock: clock) { cluster in
-            for minute: Int64 in [0, 1, 8] {
-                try world.files.open(path, .replace).write(Bytes("token\(minute)\n"), at: 0)
-                clock.skipped.change { $0 = minute * 60_000 }
+            // The first skip is too short to time out a request whose loop has not seen it yet.
+            for second: Int64 in [0, 5, 480] {
+                try world.files.open(path, .replace).write(Bytes("token\(second)\n"), at: 0)
+                clock.skipped.change { $0 = second * 1000 }
                 _ = try await cluster.describe(topics: [])
             }
         }
-        #expect(logins.now == [0, 8].map { "n,,\u{1}auth=Bearer token\($0)\u{1}\u{1}" })
+        #expect(logins.now == [0, 480].map { "n,,\u{1}auth=Bearer token\($0)\u{1}\u{1}" })
     }
 
     @Test("a refused password is sent once, however often the cluster is asked")

@@ -60,6 +60,8 @@ struct TidyTests {
         let below = written.filter { file in
             !["Client", "apus"].contains(file.module) && !file.components.contains("Embedded")
                 && !file.components.contains("Embedding")
+                // The programs that the simulator runs on the client's API.
+                && !file.path.hasPrefix("Sources/Simulation/Client/")
         }
         expectNone(
             lines(of: below) { _, line in

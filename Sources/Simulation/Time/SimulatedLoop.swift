@@ -98,7 +98,8 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
         if let interval = defects.lostTimerInterval, scheduled.isMultiple(of: interval) {
             return timers.schedule(at: MonotonicTime(nanoseconds: .max), {})
         }
-        let isDue = deadline <= now
+        // A shard's timers follow the clock, and are at least a nanosecond away.
+        let isDue = deadline.nanoseconds <= agenda.now.nanoseconds + 1
         let time = isDue && defects.runsAllThatIsDue ? now : late(max(deadline, now))
         let token = timers.schedule(at: time, job)
         if !isCurrent { awaitTurn(at: time) }
