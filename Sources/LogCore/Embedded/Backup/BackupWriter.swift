@@ -10,7 +10,7 @@ struct BackupWriter {
     private let target: String
     private let files: any FileSystem
     /// The files of the last backup that are intact, by their ASCII paths.
-    private let previous: [String: BackupManifest.Entry]
+    private var previous: [String: BackupManifest.Entry]
     private(set) var manifest: BackupManifest
     private(set) var summary = LogStore.BackupSummary()
 
@@ -54,6 +54,9 @@ struct BackupWriter {
 
     private mutating func write(_ partition: StoreSnapshot.Partition) throws {
         let prefix = partition.name + "/"
+        if try isOfAnotherTopic(partition) {
+            previous = previous.filter { !$0.key.hasPrefix(prefix) }
+        }
         try files.createDirectory(target + "/" + partition.name)
         for number in partition.segments.indices { try writeSegment(number, of: partition) }
         for offset in partition.producerSnapshots {
@@ -71,6 +74,17 @@ struct BackupWriter {
         where BackupManifest.isValid(prefix + name) {
             try copyIfPresent(prefix + name)
         }
+    }
+
+    /// Whether the last backup's directory with this name belongs to a topic that has been deleted.
+    private func isOfAnotherTopic(_ partition: StoreSnapshot.Partition) throws(FileError) -> Bool {
+        func metadata(in root: String) throws(FileError) -> Bytes? {
+            let path = "\(root)/\(partition.name)/\(PartitionMetadata.fileName)"
+            guard try files.attributes(path) != nil else { return nil }
+            return try files.readAll(path, limit: Self.sizeLimit)
+        }
+        guard try files.attributes(target + "/" + partition.name) != nil else { return false }
+        return try metadata(in: target) != metadata(in: source)
     }
 
     // MARK: Segments
@@ -112,7 +126,7 @@ struct BackupWriter {
 
     /// The size of the last backup's segment, if that is the store's segment or its beginning.
     ///
-    /// The name does not prove it, because compaction and a new topic reuse names. So this compares the
+    /// The name does not prove it, because compaction and a restored store reuse names. So this compares the
     /// headers of the last batches, which hold their offsets, times and checksums.
     private func reusableBytes(
         of log: String, index: String, in file: any File, size: Int
