@@ -97,9 +97,10 @@ struct BackupWriter {
         func name(_ kind: LogFileName.Kind) -> String {
             partition.name + "/" + LogFileName.name(base, kind)
         }
-        let log = name(.log)
+        let (log, offsets) = (name(.log), base..<max(base, partition.end))
         let file = try files.open(source + "/" + log, .read)
         let kept = try reusableBytes(of: log, index: name(.index), in: file, size: size)
+        if kept == nil, previous[log] != nil { try Self.verify(file, size: size, offsets: offsets) }
         if kept == size {
             keep(log)
         } else if kept == nil, isFinal,
@@ -152,6 +153,33 @@ struct BackupWriter {
             original.pass(header)
         }
         return old.size
+    }
+
+    /// Checks a segment that is about to replace the last backup's, which may be the only good copy.
+    ///
+    /// - Throws: `damaged`; `FileError`.
+    private static func verify(_ file: any File, size: Int, offsets: Range<Offset>) throws {
+        var scanner = BatchScanner(file: file, from: 0, to: size)
+        var next = offsets.lowerBound
+        let buffer = ByteStorage(capacity: min(size, chunkBytes))
+        func damage(_ reason: String) -> LogStoreError {
+            .damaged(file: file.path, position: scanner.position, reason: reason)
+        }
+        while true {
+            switch try scanner.peek() {
+            case .end: return
+            case .damage(let reason): throw damage(reason)
+            case .batch(let header):
+                guard header.baseOffset >= next, header.baseOffset < offsets.upperBound else {
+                    throw damage("a batch at offset \(header.baseOffset), \(next) expected")
+                }
+                let reason = try BatchScanner.verify(
+                    header, in: file, at: scanner.position, buffer: buffer)
+                if let reason { throw damage(reason) }
+                next = header.nextOffset
+                scanner.pass(header)
+            }
+        }
     }
 
     /// - Parameter kept: bytes that the last backup has already; nil to stage a new file.
