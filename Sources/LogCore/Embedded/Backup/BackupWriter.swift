@@ -39,7 +39,9 @@ struct BackupWriter {
             }
             try put(OffsetCheckpoint.encode(offsets), at: kind.rawValue)
         }
-        for name in [LogStore.idFileName, "meta.properties"] { try copyIfPresent(name) }
+        for name in [LogStore.idFileName, StoredCursors.fileName, "meta.properties"] {
+            try copyIfPresent(name)
+        }
     }
 
     private static func checkpoint(

@@ -23,7 +23,7 @@ package struct StoredCursors: Sendable {
     private let directory: LogDirectory
     private let note: String
 
-    private static let fileName = "apus-groups"
+    static let fileName = "apus-groups"
 
     /// Reads the positions. nil if the directory has no cursors, or none has moved since the last
     /// `noteAdoption`.
