@@ -60,10 +60,11 @@ extension LogStore {
     private func backUp(to path: String) throws -> BackupSummary {
         try withState { _ in }
         let target = BackupDirectory(path: Self.normalized(path), files: world.files)
-        guard !path.isEmpty, !(target.path + "/").hasPrefix(Self.normalized(self.path) + "/") else {
+        if world.files is MemoryFileSystem { throw Self.refusal(path, "the store is in memory") }
+        let id = try storeID()
+        guard !path.isEmpty, !path.utf8.contains(0), try isOutside(target.path) else {
             throw Self.refusal(path, "it must be a directory outside the store")
         }
-        if world.files is MemoryFileSystem { throw Self.refusal(path, "the store is in memory") }
         // Checked before the lock too, which would leave a file in somebody else's directory.
         _ = try manifest(in: target)
         try world.files.createDirectoryDurably(target.path)
@@ -71,7 +72,6 @@ extension LogStore {
             throw LogStoreError.locked(path: target.path)
         }
         defer { withExtendedLifetime(lock) {} }
-        let id = try storeID()
         let last = try claim(target, for: id)
         do {
             return try replace(last, in: target, id) {
@@ -84,6 +84,34 @@ extension LogStore {
             }
         }
     }
+
+    /// Whether no directory above `target` is the store or a copy of it, wherever symbolic links and
+    /// `..` lead. The store itself under another name is refused later: it is locked, and not empty.
+    private func isOutside(_ target: String) throws -> Bool {
+        if target == Self.normalized(path) { return false }
+        var names = target.split(separator: "/")
+        var directory: String { "/" + names.joined(separator: "/") }
+        while !names.isEmpty, try world.files.attributes(directory) == nil {
+            if names.removeLast() == ".." {
+                throw Self.refusal(target, "\"..\" follows a directory that does not exist")
+            }
+        }
+        if directory == target { names.append("..") }
+        let id = try savedID(in: path)
+        for _ in 0..<Self.depthLimit {
+            // A directory that cannot be searched is not the store.
+            if (try? world.files.attributes(directory + "/" + LogDirectory.lockName)) != nil,
+                (try? savedID(in: directory) == id) == true
+            {
+                return false
+            }
+            names.append("..")
+        }
+        return true
+    }
+
+    /// How many directories above a backup are checked. The root is its own parent.
+    private static let depthLimit = 64
 
     /// The steps of `BackupDirectory`.
     private func replace(
@@ -145,11 +173,8 @@ extension LogStore {
 
     /// The store's id, which its first backup creates. Zero if the disk has no room for it.
     private func storeID() throws -> UUID128 {
+        if let id = try savedID(in: path) { return id }
         let file = path + "/" + Self.idFileName
-        if try world.files.attributes(file) != nil {
-            let text = try world.files.readAll(file, limit: 4096).text ?? ""
-            if let id = UUID128(text.prefix(22)) { return id }
-        }
         let id = UUID128.random(world.random)
         do throws(FileError) {
             try world.files.replaceDurably(file, with: Bytes("\(id)\n"), directory: path)
@@ -158,6 +183,12 @@ extension LogStore {
             throw error
         }
         return id
+    }
+
+    private func savedID(in directory: String) throws -> UUID128? {
+        let file = directory + "/" + Self.idFileName
+        guard try world.files.attributes(file) != nil else { return nil }
+        return UUID128((try world.files.readAll(file, limit: 4096).text ?? "").prefix(22))
     }
 
     /// The path from the root on, without `.` and repeated slashes.
