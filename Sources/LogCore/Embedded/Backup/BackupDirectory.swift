@@ -17,18 +17,15 @@ struct BackupDirectory {
     let path: String
     let files: any FileSystem
 
+    private var manifestPath: String { path + "/" + BackupManifest.fileName }
+
     /// Makes a backup ready to be opened as a log directory. Does nothing to any other directory.
     ///
     /// - Throws: `corrupt` if the backup never finished, or has lost a file; `io`.
     func prepareForOpening() throws(LogError) {
         guard var manifest = try BackupManifest.read(in: path, files), manifest.state != .opened
         else { return }
-        let manifestPath = path + "/" + BackupManifest.fileName
-        guard manifest.state == .complete else {
-            throw .corrupt(
-                file: manifestPath, position: 0,
-                reason: "the first backup to this directory did not finish")
-        }
+        try requireFinished(manifest)
         let lost: [String]
         do throws(FileError) {
             lost = try reconcile(with: manifest)
@@ -49,9 +46,57 @@ struct BackupDirectory {
         }
     }
 
+    /// Checks that a backup can be read without `reconcile`. Needs no lock, and accepts any directory
+    /// that is not a backup.
+    ///
+    /// - Throws: `corrupt` if the files are not those of the manifest; `io`.
+    func requireReconciled() throws(LogError) {
+        guard let manifest = try BackupManifest.read(in: path, files), manifest.state != .opened
+        else { return }
+        try requireFinished(manifest)
+        let name: String?
+        do throws(FileError) { name = try firstDifference(from: manifest) } catch { throw .io(error) }
+        // A store may have opened the directory meanwhile.
+        guard let name, try BackupManifest.read(in: path, files)?.state != .opened else { return }
+        throw .corrupt(
+            file: path + "/" + name, position: 0,
+            reason: "this file does not match the backup's list: a backup is running or was "
+                + "interrupted; finish one, or open the directory with LogStore.open")
+    }
+
+    private func requireFinished(_ manifest: BackupManifest) throws(LogError) {
+        guard manifest.state == .begun else { return }
+        throw .corrupt(
+            file: manifestPath, position: 0,
+            reason: "the first backup to this directory did not finish")
+    }
+
+    /// A listed file that is missing or has the wrong size, a staged file, or an unlisted segment.
+    private func firstDifference(from manifest: BackupManifest) throws(FileError) -> String? {
+        for name in manifest.paths
+        where try files.attributes(path + "/" + name)?.size != manifest.entries[name]?.size {
+            return name
+        }
+        for item in try files.list(path) {
+            if Self.isStaged(item) { return item }
+            guard case .live = PartitionDirectoryName(item),
+                try files.attributes(path + "/" + item)?.kind == .directory
+            else { continue }
+            for name in try files.list(path + "/" + item)
+            where manifest.entries[item + "/" + name] == nil {
+                if case .live(_, .log) = LogFileName(name) { return item + "/" + name }
+                if Self.isStaged(name) { return item + "/" + name }
+            }
+        }
+        return nil
+    }
+
+    private static func isStaged(_ name: String) -> Bool {
+        name.hasSuffix(".tmp") && UUID128(name.dropLast(4).suffix(22)) != nil
+    }
+
     func save(_ manifest: BackupManifest) throws(FileError) {
-        try files.replaceDurably(
-            path + "/" + BackupManifest.fileName, with: manifest.encoded, directory: path)
+        try files.replaceDurably(manifestPath, with: manifest.encoded, directory: path)
     }
 
     /// Makes the directory match the manifest, which is the one in it. The names are on disk when this
@@ -149,8 +194,7 @@ struct BackupDirectory {
     private func removeIfLeftOver(_ name: String, _ manifest: BackupManifest) throws(FileError) {
         let item = path + "/" + name
         guard try files.attributes(item)?.kind == .directory else {
-            let isStaged = name.hasSuffix(".tmp") && UUID128(name.dropLast(4).suffix(22)) != nil
-            if isStaged || name == LogDirectory.markerName { try removeIfFile(item) }
+            if Self.isStaged(name) || name == LogDirectory.markerName { try removeIfFile(item) }
             return
         }
         switch PartitionDirectoryName(name) {

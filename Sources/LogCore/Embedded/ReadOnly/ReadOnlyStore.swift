@@ -45,7 +45,8 @@ public final class ReadOnlyStore: Sendable {
 
     /// Opens the directory of a store. A relative path starts from the working directory as it is now.
     ///
-    /// - Throws: `io` if the directory is missing or cannot be read.
+    /// - Throws: `io` if the directory is missing or cannot be read; `damaged` for a backup that is
+    ///   being written or was interrupted.
     public static func open(_ path: String, options: Options = Options()) throws -> ReadOnlyStore {
         try open(LogStore.absolute(path), options: options, files: PosixFileSystem())
     }
@@ -62,6 +63,11 @@ public final class ReadOnlyStore: Sendable {
         _ path: String, options: Options = Options(), files: any FileSystem
     ) throws -> ReadOnlyStore {
         _ = try translatingErrors { try files.list(path) }
+        do throws(LogError) {
+            try BackupDirectory(path: path, files: files).requireReconciled()
+        } catch {
+            throw LogStoreError(error)
+        }
         return ReadOnlyStore(path, options, files)
     }
 

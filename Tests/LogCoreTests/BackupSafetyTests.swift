@@ -1,0 +1,136 @@
+import ApusPrimitives
+import ApusTestSupport
+import Glibc
+import Synchronization
+import Testing
+
+@testable import LogCore
+
+@Suite("What a backup keeps, refuses and shows to a reader")
+struct BackupSafetyTests {
+    private let scene: Scene
+    private let store: LogStore
+    private let root: String
+    private let backup: String
+    private let files = PosixFileSystem()
+    private let segment = "/t-0/00000000000000000000.log"
+
+    init() throws {
+        scene = try Scene()
+        store = try LogStore.open(scene.path, world: scene.world)
+        root = scene.directory.path
+        backup = root + "/backup"
+    }
+
+    /// Appends 200 batches, about 15 KB.
+    private func fill(first: RecordBytes = "first", segmentBytes: Int = 1 << 20) throws {
+        var settings = TopicSettings()
+        settings.segmentBytes = segmentBytes
+        let topic = try store.openTopic("t", settings: settings)
+        try topic.append(first, timestamp: 1)
+        for number in 1..<200 { try topic.append("row \(number)", timestamp: 1) }
+    }
+
+    private func isDamage(_ body: () throws -> Void) -> Bool {
+        if case .damaged = storeError(body) { true } else { false }
+    }
+
+    @Test("a topic that is created again with the same sizes replaces the old one")
+    func recreated() throws {
+        try fill(first: "price=10", segmentBytes: 10_000)
+        try store.backup(to: backup)
+        try store.deleteTopic("t")
+        try fill(first: "price=99", segmentBytes: 10_000)
+        try store.backup(to: backup)
+        #expect(try LogStore.open(backup).topic("t").values.first == "price=99")
+    }
+
+    @Test("damage in the store does not replace the good copy")
+    func damagedSource() throws {
+        scene.directory.expectDamage()
+        try fill()
+        try store.backup(to: backup)
+        let file = try files.open(scene.path + segment, .readWrite)
+        try file.write(Bytes(String(repeating: "\0", count: 512)), at: file.size() - 512)
+        try store.topic("t").append("more")
+        #expect(isDamage { try store.backup(to: backup) })
+        #expect(try LogStore.open(backup).topic("t").values.count == 200)
+    }
+
+    @Test("it has the note of which cursors a broker has adopted")
+    func adoptedCursors() throws {
+        try fill()
+        try store.cursor(named: "c").commit(1, in: store.topic("t").partition(0))
+        try store.close()
+        let directory = try scene.open()
+        try #require(try StoredCursors(in: directory, newTo: "one")).noteAdoption()
+        try directory.close()
+        try LogStore.open(scene.path, world: scene.world).backup(to: backup)
+        let notes = try [scene.path, backup].map {
+            try files.readAll($0 + "/apus-groups", limit: 1000)
+        }
+        #expect(notes[0] == notes[1])
+    }
+
+    @Test(
+        "no spelling of a path leads into the store",
+        arguments: ["other/../logs/b-1", "link/b-1", "inner/b-1", "new/../logs/b-1", "logs/b-1\0"])
+    func inside(path: String) throws {
+        try fill()
+        try files.createDirectory(root + "/other")
+        try #require(unsafe symlink(scene.path, root + "/link") == 0)
+        try #require(unsafe symlink(scene.path + "/t-0", root + "/inner") == 0)
+        let error = storeError { try store.backup(to: root + "/" + path) }
+        #expect(error?.description.hasPrefix("cannot back up") == true)
+        #expect(try !(files.list(scene.path) + files.list(scene.path + "/t-0")).contains("b-1"))
+        for link in ["/link", "/inner"] { try files.remove(root + link) }
+    }
+
+    @Test("a path may lead through the store and out of it")
+    func outside() throws {
+        try fill()
+        try store.backup(to: scene.path + "/../backup")
+        #expect(try LogStore.open(backup).topic("t").values.count == 200)
+    }
+
+    @Test("a read-only store refuses a first backup that did not finish")
+    func unfinished() throws {
+        try fill()
+        scene.faults.plan.withLock { $0.room = 500 }
+        #expect(storeError { try store.backup(to: backup) } != nil)
+        scene.faults.plan.withLock { $0.room = nil }
+        #expect(isDamage { _ = try ReadOnlyStore.open(backup) })
+    }
+
+    @Test("wherever a backup stops, a read-only store refuses it or sees whole transactions")
+    func interrupted() throws {
+        let topic = try store.createTopic("t", partitions: 2)
+        func transact() throws {
+            try store.transaction { transaction in
+                for partition in topic.partitions { try transaction.append("x", to: partition) }
+            }
+        }
+        // How many records each partition has; nil if the backup is refused.
+        let counts = { @Sendable [backup] () -> [Int]? in
+            guard let store = try? ReadOnlyStore.open(backup) else { return nil }
+            var counts = [0, 0]
+            var reader = try? store.topic("t").snapshotReader()
+            while let record = try? reader?.next() { counts[record.partition] += 1 }
+            return counts
+        }
+        try transact()
+        try store.backup(to: backup)
+        try transact()
+        let seen = Mutex<Set<[Int]?>>([])
+        scene.faults.plan.withLock { plan in
+            plan.onDiskWait = { _ in
+                let found = counts()
+                seen.withLock { _ = $0.insert(found) }
+            }
+        }
+        try store.backup(to: backup)
+        scene.faults.plan.withLock { $0.onDiskWait = nil }
+        #expect(seen.withLock { $0 } == [[1, 1], nil, [2, 2]])
+        #expect(counts() == [2, 2])
+    }
+}
