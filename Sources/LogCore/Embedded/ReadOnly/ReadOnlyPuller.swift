@@ -53,13 +53,16 @@ struct ReadOnlyPuller: Sendable {
         return try translatingErrors {
             var places = try self.places.take() ?? locate()
             defer { self.places = places }
-            repeat {
-                for _ in places.indices {
-                    turn = (turn + 1) % places.count
-                    let records = try read(&places[(turn + places.count - 1) % places.count])
-                    if !records.isEmpty { return records }
+            if !stopsAtEnd {
+                places += try addedPartitions(after: places.count).map { partition in
+                    try place(in: partition, at: start(of: partition, otherwise: .earliest))
                 }
-            } while try addPartitions(to: &places)
+            }
+            for _ in places.indices {
+                turn = (turn + 1) % places.count
+                let records = try read(&places[(turn + places.count - 1) % places.count])
+                if !records.isEmpty { return records }
+            }
             return []
         }
     }
@@ -84,31 +87,46 @@ struct ReadOnlyPuller: Sendable {
             partition, from: offset, decisions: isCursors ? nil : source.store.decisions)
     }
 
-    /// Adds the partitions that the topic has gained. Returns whether there are any.
-    private func addPartitions(to places: inout [Place]) throws -> Bool {
+    /// The partitions that the topic has beyond the first `count`, if all of the topic is read.
+    private func addedPartitions(after count: Int) throws -> [PartitionOnDisk] {
         let topic = source.topic
-        guard source.partition == nil, !stopsAtEnd,
-            try topic.files.attributes(topic.partition(places.count).directory) != nil,
+        guard source.partition == nil,
+            try topic.files.attributes(topic.partition(count).directory) != nil,
             let now = try TopicOnDisk.list(in: topic.root, topic.files, named: topic.name).first,
-            now.id == topic.id, now.partitionCount > places.count
-        else { return false }
-        let added = (places.count..<now.partitionCount).map(topic.partition)
-        // One that is still being created is added by a later pull.
-        let ready = try added.prefix { try $0.storedTopicID() == topic.id }
-        places += try ready.map { partition in
-            try place(in: partition, at: offsets[partition.index].map { .offset($0) } ?? .earliest)
-        }
-        return !ready.isEmpty
+            now.id == topic.id, now.partitionCount > count
+        else { return [] }
+        // One that is still being created is found by a later call.
+        return try (count..<now.partitionCount).map(topic.partition)
+            .prefix { try $0.storedTopicID() == topic.id }
     }
 
     // MARK: Positions
 
+    private func start(
+        of partition: PartitionOnDisk, otherwise position: ReadPosition
+    ) -> ReadPosition {
+        if let offset = offsets[partition.index] { return .offset(offset) }
+        // An offset does not apply to a partition that the handle did not have.
+        if case .offset = position, partition.index >= source.topic.partitionCount {
+            return .earliest
+        }
+        return position
+    }
+
     private func locate() throws -> [Place] {
-        let partitions = source.partitions
-        var ends: [Offset?] = partitions.map { _ in nil }
-        if stopsAtEnd || position == .latest { ends = try source.store.stableEnds(of: partitions) }
+        var (partitions, added): ([PartitionOnDisk], [PartitionOnDisk]) = ([], source.partitions)
+        var ends: [Offset?] = []
+        // Again with new partitions, which may hold a part of a transaction.
+        while !added.isEmpty {
+            partitions += added
+            ends = partitions.map { _ in nil }
+            if stopsAtEnd || position == .latest {
+                ends = try source.store.stableEnds(of: partitions)
+            }
+            added = try addedPartitions(after: partitions.count)
+        }
         return try zip(partitions, ends).map { partition, end in
-            let start = offsets[partition.index].map { .offset($0) } ?? position
+            let start = start(of: partition, otherwise: position)
             var place = try place(in: partition, at: start, end: end)
             if stopsAtEnd { place.bound = end }
             return place
