@@ -174,6 +174,8 @@ extension PartitionOnDisk {
     /// Nothing follows the open transaction of a store, so its batches are the last ones.
     fileprivate func endBeforeOpenTransaction() throws -> Offset {
         var end = try endOffset()
+        // Throws if the batches end at damage, and not at a write that is under way.
+        _ = try batch(reaching: end)
         while end > .zero, let last = try batch(reaching: end.advanced(by: -1))?.header,
             last.producerID == .embeddedStore, !last.attributes.isControl, last.baseOffset < end
         {

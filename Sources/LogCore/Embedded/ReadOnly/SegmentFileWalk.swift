@@ -74,7 +74,7 @@ struct SegmentFileWalk: Sendable {
 
     /// - Precondition: the walk is not suspended.
     mutating func next() throws(FileError) -> Step {
-        if !ahead.isEmpty, case .batch(let batch) = take() { return .batch(batch) }
+        if !ahead.isEmpty, case .batch(let batch) = try take() { return .batch(batch) }
         guard let file else { preconditionFailure("a suspended walk is read") }
         let left = try file.size() - position
         if left == 0 { return .end }
@@ -91,23 +91,40 @@ struct SegmentFileWalk: Sendable {
             }
             ahead = try file.read(atMost: header.sizeInBytes, at: position)
         }
-        return take()
+        return try take()
     }
 
-    private mutating func take() -> Step {
+    private mutating func take() throws(FileError) -> Step {
+        let batch: RecordBatch
         do throws(BatchError) {
-            let batch = try RecordBatch(atFrontOf: ahead)
+            batch = try RecordBatch(atFrontOf: ahead)
             try batch.validate(from: .log)
-            guard batch.header.baseOffset >= reached else {
-                return .invalid(
-                    "a batch at offset \(batch.header.baseOffset), at least \(reached) expected")
-            }
-            previous = batch.header
-            position += batch.bytes.count
-            ahead = ahead.slice(batch.bytes.count..<ahead.count)
-            return .batch(batch)
         } catch {
             return .invalid(error.description)
         }
+        let (header, size) = (batch.header, batch.bytes.count)
+        guard header.baseOffset >= reached else {
+            return .invalid("a batch at offset \(header.baseOffset), at least \(reached) expected")
+        }
+        // The checksum does not cover the base offset. Only the next batch tells damage from a gap.
+        if header.baseOffset > reached, let following = try self.header(after: size),
+            following.baseOffset < header.nextOffset
+        {
+            return .invalid(
+                "a batch at offset \(header.baseOffset) before one at \(following.baseOffset)")
+        }
+        previous = header
+        position += size
+        ahead = ahead.slice(size..<ahead.count)
+        return .batch(batch)
+    }
+
+    /// The header that begins `count` bytes after `position`; nil if there is none.
+    private func header(after count: Int) throws(FileError) -> RecordBatchHeader? {
+        if let header = try? RecordBatchHeader(reading: ahead.slice(count..<ahead.count)) {
+            return header
+        }
+        let bytes = try file?.read(atMost: RecordBatchHeader.size, at: position + count)
+        return bytes.flatMap { try? RecordBatchHeader(reading: $0) }
     }
 }
