@@ -57,11 +57,18 @@ final class KeyIndex: Sendable {
         try loadIfNeeded(partition)
         return try withContents(of: partition) { state in
             state.wasUsed = true
-            let bounds = try partition.bounds
+            var bounds = try partition.bounds
             var isComplete = true
             do {
                 backlog.store(0, ordering: .relaxed)
                 try state.contents?.catchUp(with: partition, bounds)
+                // Compaction may have removed a record for a newer one after the end.
+                while partition.log.configuration.cleanup.contains(.compact) {
+                    let latest = try partition.bounds
+                    guard min(latest.activeStart, latest.stableEnd) > bounds.stableEnd else { break }
+                    bounds = latest
+                    try state.contents?.catchUp(with: partition, bounds)
+                }
                 state.hasWarned = false
             } catch let error as FileError {
                 Self.warn(error, partition, &state)
