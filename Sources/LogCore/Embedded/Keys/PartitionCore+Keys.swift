@@ -7,7 +7,7 @@ extension PartitionCore {
     func history(
         of key: RecordBytes, from offset: Int64, maxRecords: Int, isIndexed: Bool
     ) throws(LogStoreError) -> KeyHistory {
-        transactions.awaitEnds()
+        try transactions.revealCommits(in: self)
         let first = max(offset, 0)
         var records: [LogRecord] = []
         var unindexed: Int64? = first
@@ -52,12 +52,12 @@ extension PartitionCore {
     func newestRecord(
         of key: RecordBytes, below bound: Int64 = .max, isIndexed: Bool
     ) throws(LogStoreError) -> LogRecord? {
+        try transactions.revealCommits(in: self)
         guard isIndexed else {
             let newest = try newestOffsets.newestRecord(forKey: key, in: self)
             guard let newest, newest.offset >= bound else { return newest }
             return try scanForNewest(key, in: 0..<bound)
         }
-        transactions.awaitEnds()
         var reader = KeyedRecordReader(key, in: self)
         var (first, newest): (Int64, LogRecord?) = (0, nil)
         // If compaction has removed a record meanwhile, its successor is among those indexed since.

@@ -12,7 +12,7 @@ extension Topic {
     /// - Parameters:
     ///   - offset: skips the records below it. The `version.endOffset` of one call continues it.
     ///   - maxRecords: how many at most. If there are more, `version` is that of the last one returned.
-    /// - Throws: `damaged`, `io`.
+    /// - Throws: `storageFull` while the marker of a committed transaction does not fit; `damaged`, `io`.
     public func history(
         forKey key: RecordBytes, from offset: Int64 = 0, maxRecords: Int = .max
     ) throws -> KeyHistory {

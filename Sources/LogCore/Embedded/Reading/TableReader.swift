@@ -38,7 +38,7 @@ struct TableReader: Sendable {
         var isSettled = false
         while !isSettled {
             partitions = topic.present
-            let latest = try PartitionCore.stableEnds(partitions)
+            let latest = try partitions.first?.transactions.committedEnds(of: partitions) ?? []
             if latest == ends { break }
             ends = latest
             isSettled = topic.partitionCount == partitions.count

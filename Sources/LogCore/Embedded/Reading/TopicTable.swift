@@ -47,8 +47,8 @@ public final class TopicTable: Sendable {
     /// Applies everything that has been committed to the topic, in one step.
     ///
     /// - Returns: what this call has changed.
-    /// - Throws: `closed`, `unknownTopic` if the topic was deleted, `damaged`, `io`. The table then
-    ///   stays as it was.
+    /// - Throws: `closed`, `unknownTopic` if the topic was deleted, `damaged`, `io`; `storageFull`
+    ///   while the marker of a committed transaction does not fit. The table then stays as it was.
     @discardableResult
     public func refresh() throws -> Changes {
         try progress.withLock { progress in
@@ -87,7 +87,7 @@ public final class TopicTable: Sendable {
     ///
     /// - Parameter onChange: gets the changes of each refresh that had any, once the table shows them.
     ///   Changes that another call of `refresh` or `follow` has applied go to that call.
-    /// - Throws: what `onChange` throws; `unknownTopic` if the topic is deleted, `damaged`, `io`.
+    /// - Throws: what `onChange` throws, and what `refresh` throws other than `closed`.
     public func follow(
         isolation: isolated (any Actor)? = #isolation,
         onChange: (Changes) async throws -> Void = { _ in }
@@ -116,7 +116,7 @@ extension Topic {
     /// Reads the topic into a table of each key's newest value. Meant for a compacted topic, which
     /// keeps little else, but it works for any.
     ///
-    /// - Throws: `damaged`, `io`.
+    /// - Throws: as `TopicTable.refresh`.
     public func table() throws -> TopicTable {
         let table = TopicTable(self)
         try table.refresh()

@@ -21,7 +21,7 @@ internal import Synchronization
 ///
 /// Where step 1, 2 or 3 fails, the markers say that the transaction was aborted. Where a full disk has no
 /// room for a marker, that is *owed*: whoever writes next writes it first, and until then readers stop
-/// before the transaction in that partition.
+/// before the transaction in that partition. Tables and reads by key write it too, or throw.
 ///
 /// Invariants:
 /// - One group of transactions is committed at a time. Whoever else appends to one of their partitions
@@ -44,6 +44,9 @@ final class StoreTransactions: Sendable {
     /// Held while markers are written.
     private let ends = Mutex<Void>(())
     private let isEnding = Atomic<Bool>(false)
+    /// Markers of a committed transaction are owed. Set while `ends` is held, so never during the
+    /// body of `between`.
+    private let owesCommit = Atomic<Bool>(false)
 
     /// Positions that one group may change, unless a single transaction has more.
     private static let groupLimit = 1000
@@ -55,7 +58,7 @@ final class StoreTransactions: Sendable {
         _ body: () throws(LogStoreError) -> Success
     ) throws(LogStoreError) -> Success {
         try progress.withLock { (progress) throws(LogStoreError) in
-            try Self.settle(&progress)
+            try settle(&progress)
             return try body()
         }
     }
@@ -72,11 +75,42 @@ final class StoreTransactions: Sendable {
         try ends.withLock { (_) throws(LogStoreError) in try body() }
     }
 
+    /// Returns when readers of `partition` see every transaction that has been committed.
+    ///
+    /// - Throws: `storageFull` if a marker is owed there and still does not fit; `offline`.
+    func revealCommits(in partition: PartitionCore) throws(LogStoreError) {
+        awaitEnds()
+        if try hidesCommit(in: partition) { try between { () throws(LogStoreError) in } }
+    }
+
+    /// As `PartitionCore.stableEnds`, but no owed marker hides a committed record.
+    ///
+    /// - Throws: as `revealCommits`.
+    func committedEnds(of partitions: [PartitionCore]) throws(LogStoreError) -> [Int64] {
+        while true {
+            let found = try betweenEnds { () throws(LogStoreError) -> [Int64]? in
+                var ends: [Int64] = []
+                for partition in partitions {
+                    if try hidesCommit(in: partition) { return nil }
+                    ends.append(try partition.stableEnd)
+                }
+                return ends
+            }
+            if let found { return found }
+            try between { () throws(LogStoreError) in }
+        }
+    }
+
+    private func hidesCommit(in partition: PartitionCore) throws(LogStoreError) -> Bool {
+        guard owesCommit.load(ordering: .sequentiallyConsistent) else { return false }
+        return try partition.endOffset > partition.stableEnd
+    }
+
     /// Closes the directory when the transaction that is being committed has ended.
     func close(_ directory: LogDirectory) throws(LogStoreError) {
         try progress.withLock { (progress) throws(LogStoreError) in
             // What cannot be ended now is ended by the next opening.
-            try? Self.settle(&progress)
+            try? settle(&progress)
             do throws(LogError) {
                 try directory.close()
             } catch {
@@ -128,7 +162,7 @@ final class StoreTransactions: Sendable {
     ) {
         do throws(LogStoreError) {
             // Before conditions are checked: a marker that is owed hides the records before it.
-            try Self.settle(&progress)
+            try settle(&progress)
         } catch {
             for transaction in waiting { transaction.finish(error) }
             return
@@ -193,16 +227,22 @@ final class StoreTransactions: Sendable {
             isEnding.store(true, ordering: .sequentiallyConsistent)
             // First: who finds a cursor moved, and reads, waits for the records.
             moveCursors()
-            do throws(LogError) { try end.write() } catch { progress.owed.append(end) }
+            do throws(LogError) {
+                try end.write()
+            } catch {
+                progress.owed.append(end)
+                owesCommit.store(end.outcome == .commit, ordering: .sequentiallyConsistent)
+            }
             isEnding.store(false, ordering: .sequentiallyConsistent)
         }
     }
 
     /// Writes the markers that are owed.
-    private static func settle(_ progress: inout Progress) throws(LogStoreError) {
+    private func settle(_ progress: inout Progress) throws(LogStoreError) {
         while let end = progress.owed.first {
             do throws(LogError) { try end.write() } catch { throw LogStoreError(error) }
             progress.owed.removeFirst()
+            if progress.owed.isEmpty { owesCommit.store(false, ordering: .sequentiallyConsistent) }
         }
     }
 }
