@@ -30,7 +30,12 @@ struct TableReader: Sendable {
     private var places: [Int: Place] = [:]
 
     /// After a throw the reader is of no use: keep a copy.
-    mutating func readChanges(of topic: TopicCore) throws(LogStoreError) -> Changes {
+    ///
+    /// - Parameter source: the partition that a key's value has come from; nil if it has no value.
+    mutating func readChanges(
+        of topic: TopicCore, source: (RecordBytes) -> Int?
+    ) throws(LogStoreError) -> Changes {
+        let before = places
         if let missing = topic.firstMissing { throw missing }
         let isCompacted = topic.settings.cleanup != .delete
         var changes = Changes()
@@ -43,7 +48,9 @@ struct TableReader: Sendable {
             ends = latest
             isSettled = topic.partitionCount == partitions.count
             for (partition, end) in zip(partitions, ends) {
-                try read(partition, of: topic, upTo: end, into: &changes)
+                try read(
+                    partition, of: topic, upTo: end, seenBelow: before[partition.index]?.next ?? 0,
+                    source, into: &changes)
                 // Compaction may have removed a record below the end for a newer one after it.
                 if isCompacted, try partition.bounds.activeStart > end { isSettled = false }
             }
@@ -53,8 +60,8 @@ struct TableReader: Sendable {
     }
 
     private mutating func read(
-        _ partition: PartitionCore, of topic: TopicCore, upTo end: Int64,
-        into changes: inout Changes
+        _ partition: PartitionCore, of topic: TopicCore, upTo end: Int64, seenBelow seen: Int64,
+        _ source: (RecordBytes) -> Int?, into changes: inout Changes
     ) throws(LogStoreError) {
         func beginning() -> Place {
             Place(cleanedUpTo: partition.log.cleanedUpTo, wasCurrent: partition.clock.monotonic())
@@ -72,6 +79,12 @@ struct TableReader: Sendable {
             }
             for record in chunk.records where record.offset < end {
                 guard let key = record.key else { continue }
+                // A record that is read again must not undo what has replaced it since.
+                if record.offset < seen,
+                    changes.rows[key]?.partition ?? source(key) != partition.index
+                {
+                    continue
+                }
                 // A key that has moved to another partition has its newer records there.
                 if let other = changes.rows[key]?.partition, other != partition.index,
                     other == topic.defaultPartition(of: key)

@@ -53,7 +53,7 @@ public final class TopicTable: Sendable {
     public func refresh() throws -> Changes {
         try progress.withLock { progress in
             var reader = progress.reader
-            let read = try reader.readChanges(of: topic.core)
+            let read = try reader.readChanges(of: topic.core) { progress.sources[$0]?.partition }
             progress.reader = reader
             var changes = Changes(minimumCapacity: read.rows.count)
             if !read.goneBelow.isEmpty {

@@ -9,6 +9,8 @@ extension Topic {
     ///
     /// Records stay where they are, but most keys now go to another partition. A key's new records
     /// may then be read before its old ones, and a lookup by key does not find the old ones.
+    /// Compaction keeps a key's last record in its old partition, so a table may show that value
+    /// again, even after the key has been deleted.
     ///
     /// - Parameter movingKeys: accepts that for a topic that is compacted or indexes its keys.
     /// - Throws: `invalidSettings` if the topic has more partitions, needs `movingKeys`, or is one
