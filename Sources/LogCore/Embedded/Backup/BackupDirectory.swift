@@ -55,7 +55,9 @@ struct BackupDirectory {
         else { return }
         try requireFinished(manifest)
         let name: String?
-        do throws(FileError) { name = try firstDifference(from: manifest) } catch { throw .io(error) }
+        do throws(FileError) { name = try firstDifference(from: manifest) } catch {
+            throw .io(error)
+        }
         // A store may have opened the directory meanwhile.
         guard let name, try BackupManifest.read(in: path, files)?.state != .opened else { return }
         throw .corrupt(

@@ -65,7 +65,9 @@ final class KeyIndex: Sendable {
                 // Compaction may have removed a record for a newer one after the end.
                 while partition.log.configuration.cleanup.contains(.compact) {
                     let latest = try partition.bounds
-                    guard min(latest.activeStart, latest.stableEnd) > bounds.stableEnd else { break }
+                    guard min(latest.activeStart, latest.stableEnd) > bounds.stableEnd else {
+                        break
+                    }
                     bounds = latest
                     try state.contents?.catchUp(with: partition, bounds)
                 }
