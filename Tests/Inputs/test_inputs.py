@@ -15,7 +15,8 @@ import unittest
 from pathlib import Path
 
 DEADLINE = 120  # Seconds; it only catches hangs.
-ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--kill-child"]
+# Dispatch looks its threads up in /proc, and traps if that belongs to another pid namespace.
+ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
 
 
 class Inputs(unittest.TestCase):
@@ -66,7 +67,9 @@ class Inputs(unittest.TestCase):
         return self.reaches_network("tls")
 
     def reaches_network(self, name):
-        return self.apus("topic", "list", "--command-config", name, "--timeout", "1s").returncode == 3
+        result = self.apus("topic", "list", "--command-config", name, "--timeout", "1s")
+        self.assertIn(result.returncode, (2, 3), result.stderr)
+        return result.returncode == 3
 
     def produced(self, name, *options):
         self.start("server-bom.properties")
