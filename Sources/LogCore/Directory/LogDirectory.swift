@@ -47,6 +47,9 @@ package final class LogDirectory: Sendable {
         state = Guarded(State(logs: logs, lock: lock))
     }
 
+    /// Gives up the directory as a crash would: the lock is released and nothing is written.
+    func abandon() { state.withLock { $0.lock = nil } }
+
     // MARK: Opening
 
     /// Takes hold of the directory, made when missing, and finds its logs.

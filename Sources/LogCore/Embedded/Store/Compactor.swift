@@ -25,6 +25,7 @@ final class Compactor: Sendable {
     /// appended during a pass waits for the next one, so that each log has its turn and this returns.
     func run() {
         pass.withLock { _ in
+            if isStopped { return }
             var resources = CleaningResources()
             resources.mapBytes = memoryBytes
             resources.isCancelled = { [self] in isStopped }
@@ -50,12 +51,9 @@ final class Compactor: Sendable {
         try pass.withLock { _ in try body() }
     }
 
-    /// Ends the pass under way soon, and lets no other begin.
-    func cancel() { stopped.store(true, ordering: .releasing) }
-
-    /// As `cancel`, and returns when no pass runs any more.
+    /// Ends the pass under way, lets no other begin, and returns when no pass runs any more.
     func stop() {
-        cancel()
+        stopped.store(true, ordering: .releasing)
         pass.withLock { _ in }
     }
 }

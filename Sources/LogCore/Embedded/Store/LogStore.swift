@@ -76,7 +76,9 @@ public final class LogStore: Sendable {
     }
 
     deinit {
-        compactor.cancel()
+        compactor.stop()
+        // First, because a follower that ends may open the directory again at once.
+        directory.abandon()
         // Nobody is left who could append.
         for topic in state.withLock({ Array($0.topics.values) }) { topic.seal() }
     }
