@@ -94,8 +94,14 @@ internal import Testing
                 #expect((object["members"] as? [Any])?.count == 1)
                 let parts = try #require(object["partitions"] as? [[String: Any]])
                 #expect(parts.map { $0["member"] as? String } == [member, member])
-                #expect(object["lag"] is NSNull)
+                // Nothing is committed, so both records wait.
+                #expect(object["lag"] as? Int == 2)
+                #expect(parts.allSatisfy { $0["committed"] is NSNull && $0["lag"] as? Int == 1 })
             }
+            let groups = try await apus("group", "list", "--json", at: address).objects()
+            #expect(groups.map { $0["lag"] as? Int } == [2, 2])
+            let topics = try await apus("topic", "list", "--json", at: address).objects()
+            #expect(topics.map { $0["worstLag"] as? Int } == [2])
             let table = await apus("group", "describe", "old", at: address)
             #expect(table.output.contains("state Stable  type classic  assignor range"))
             #expect(table.lines[2].contains(id) && table.lines[2].contains("127.0.0.1"))

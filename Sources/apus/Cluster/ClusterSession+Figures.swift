@@ -21,11 +21,19 @@ extension ClusterSession {
         return known
     }
 
-    /// A group's lag in each topic for which it has committed offsets.
-    func lags(of group: String, ends: [TopicPartition: Offset?]) async -> [String: Int64?] {
-        let committed = (try? await admin.committedOffsets(of: group)) ?? [:]
-        return Dictionary(grouping: committed.keys, by: \.topic).mapValues { partitions in
-            partitions.total { Offset.count(from: committed[$0]?.offset, to: ends[$0] ?? nil) }
+    /// A group's lag in each topic for which it has committed offsets or assigned partitions.
+    ///
+    /// - Parameter description: nil if it is not known. Then only committed offsets count.
+    func lags(
+        of group: String, _ description: GroupDescription?, starts: [TopicPartition: Offset?],
+        ends: [TopicPartition: Offset?]
+    ) async -> [String: Int64?] {
+        guard let committed = try? await admin.committedOffsets(of: group) else { return [:] }
+        let all = description.map { GroupProgress.partitions($0, committed) } ?? Array(committed.keys)
+        return Dictionary(grouping: all, by: \.topic).mapValues { partitions in
+            partitions.total {
+                Offset.count(from: committed[$0]?.offset ?? starts[$0] ?? nil, to: ends[$0] ?? nil)
+            }
         }
     }
 }

@@ -6,7 +6,8 @@ struct GroupDescribe: ClusterCommand {
     static let help = """
         usage: apus group describe GROUP...|--all
 
-        Shows members, assignments, committed offsets, end offsets and lag.
+        Shows members, assignments, committed offsets, end offsets and lag. In a
+        partition that is assigned and has no committed offset, every record is lag.
 
           $ apus group describe billing
 
@@ -50,12 +51,23 @@ struct GroupDescribe: ClusterCommand {
         let partitions = Set(found.flatMap { GroupProgress.partitions($0.group, $0.committed) })
         let answers = try await session.admin.offsets(of: partitions.sorted(), at: .latest)
         let ends = session.offsets(answers.ofExisting, &code)
+        let gone = partitions.subtracting(answers.ofExisting.keys)
+        let uncommitted = Set(
+            found.flatMap { group, committed in
+                GroupProgress.partitions(group, committed).filter {
+                    committed[$0] == nil && ends[$0] != nil
+                }
+            })
+        let starts = session.offsets(
+            try await session.admin.offsets(of: uncommitted.sorted(), at: .earliest).ofExisting,
+            &code)
         // Asked later, so it is lower only where a transaction is open.
         let stable = session.offsets(
             try await session.admin.offsets(of: ends.keys.sorted(), at: .latestStable).ofExisting,
             &code)
         for (number, (group, committed)) in found.enumerated() {
-            let progress = GroupProgress(group, committed: committed, ends: ends)
+            let progress = GroupProgress(
+                group, committed: committed, starts: starts, ends: ends, gone: gone)
             if session.usesJSON {
                 writeJSON(progress, stable, session.output)
             } else {

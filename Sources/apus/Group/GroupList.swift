@@ -61,13 +61,14 @@ struct GroupList: ClusterCommand {
         let described = try await session.admin.describe(groups: groups.map(\.id))
         let topics = try await session.cluster.describe(topics: nil, by: session.deadline).topics
         let names = Set(topics.map(\.name))
+        let starts = try await session.knownOffsets(of: topics, at: .earliest)
         let ends = try await session.knownOffsets(of: topics, at: .latest)
         var rows: [Row] = []
         for group in groups {
-            let members = try? described[group.id]?.get().members.count
-            let lags = await session.lags(of: group.id, ends: ends).filter {
-                names.contains($0.key)
-            }
+            let description = try? described[group.id]?.get()
+            let members = description?.members.count
+            let lags = await session.lags(of: group.id, description, starts: starts, ends: ends)
+                .filter { names.contains($0.key) }
             rows.append(
                 Row(
                     group: group, members: members.map { Int64($0) },

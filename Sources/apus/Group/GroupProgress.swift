@@ -6,16 +6,15 @@ struct GroupProgress {
     struct Entry {
         let partition: TopicPartition
         let committed: Offset?
+        /// The first offset of the partition; only needed without a committed offset.
+        let start: Offset?
         /// nil where the partition is gone, or its leader did not answer.
         let end: Offset?
         /// Who reads it now.
         let member: GroupMember?
 
-        /// Records not yet read; nil where nothing was committed or the end is not known.
-        var lag: Int64? {
-            guard let committed, let end else { return nil }
-            return max(end.distance(from: committed), 0)
-        }
+        /// Records not yet read: all of them without a committed offset. nil if it is not known.
+        var lag: Int64? { Offset.count(from: committed ?? start, to: end) }
     }
 
     let group: GroupDescription
@@ -24,16 +23,20 @@ struct GroupProgress {
     /// Members that read nothing.
     let idle: [GroupMember]
 
-    /// Over all partitions of which it is known; nil where it is of none.
+    /// Deleted partitions for which the group still has an offset.
+    private let gone: Set<TopicPartition>
+
+    /// Over all partitions that exist; nil if there is none, or the lag of one is not known.
     var lag: Int64? {
-        let known = entries.compactMap(\.lag)
-        return known.isEmpty ? nil : known.reduce(0, +)
+        let existing = entries.filter { !gone.contains($0.partition) }
+        return existing.isEmpty ? nil : existing.total(\.lag)
     }
 
     init(
         _ group: GroupDescription, committed: [TopicPartition: CommittedOffset],
-        ends: [TopicPartition: Offset]
+        starts: [TopicPartition: Offset], ends: [TopicPartition: Offset], gone: Set<TopicPartition>
     ) {
+        self.gone = gone
         self.group = group
         var readers: [TopicPartition: GroupMember] = [:]
         for member in group.members {
@@ -42,7 +45,7 @@ struct GroupProgress {
         entries = Self.partitions(group, committed).map { partition in
             Entry(
                 partition: partition, committed: committed[partition]?.offset,
-                end: ends[partition], member: readers[partition])
+                start: starts[partition], end: ends[partition], member: readers[partition])
         }
         idle = group.members.filter { $0.assignment?.isEmpty ?? true }
     }

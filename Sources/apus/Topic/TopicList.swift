@@ -79,8 +79,11 @@ struct TopicList: ClusterCommand {
             sizes.merge(directory.sizes, uniquingKeysWith: max)
         }
         var worstLags: [String: Int64] = [:]
-        for group in try await session.admin.listGroups().groups {
-            let lags = await session.lags(of: group.id, ends: ends)
+        let groups = try await session.admin.listGroups().groups.map(\.id)
+        let described = try await session.admin.describe(groups: groups)
+        for group in groups {
+            let lags = await session.lags(
+                of: group, try? described[group]?.get(), starts: starts, ends: ends)
             worstLags.merge(lags.compactMapValues { $0 }, uniquingKeysWith: max)
         }
         return topics.map { topic in
