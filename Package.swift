@@ -70,12 +70,14 @@ let package = Package(
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("Security", ["ApusPrimitives", "CApusTLS"]),
+        module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
+        .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
         module(
             "Console",
             [
                 "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
-                "ApusPrimitives",
-            ]),
+                "ApusPrimitives", "ApusHealth", "CApusConsolePage",
+            ], exclude: ["Page"]),
 
         // The server's libraries. Each may also import what lies below those that it names.
         module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
@@ -100,7 +102,7 @@ let package = Package(
             "Client",
             [
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusCodecs", "ApusPrimitives",
+                "ApusCodecs", "ApusPrimitives", "ApusHealth",
             ]),
 
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
@@ -110,7 +112,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives", "CApusOldGlibc",
+                "ApusPrimitives", "CApusOldGlibc", "ApusHealth",
             ]),
         executable(
             "ApusSimulate",
@@ -141,7 +143,7 @@ let package = Package(
             "ConsoleTests",
             [
                 "ApusConsole", "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking",
-                "ApusSecurity", "ApusPrimitives",
+                "ApusSecurity", "ApusPrimitives", "ApusHealth",
             ]),
         tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
         tests(

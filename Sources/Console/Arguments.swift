@@ -1,5 +1,6 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusSecurity
 
 /// The body of a request: a JSON object. Numbers are text, since JavaScript rounds long ones.
@@ -25,4 +26,19 @@ struct Arguments {
     }
 
     func topic() throws -> String { try text("topic", limit: 249) }
+
+    func filter() throws -> RecordFilter { try RecordFilter(text("search", limit: 1024)) }
+
+    /// Pairs of a name and a value, which may be null.
+    func headers() throws -> [RecordHeader] {
+        guard let given = object["headers"] else { return [] }
+        let refusal = HTTPRefusal(.badRequest, "The headers must be a list of [name, value].")
+        guard let pairs = given.elements else { throw refusal }
+        return try pairs.map { pair in
+            guard let parts = pair.elements, parts.count == 2, let name = parts[0].text,
+                parts[1].text != nil || parts[1] == .null
+            else { throw refusal }
+            return RecordHeader(name, parts[1].text.map { Bytes($0) })
+        }
+    }
 }

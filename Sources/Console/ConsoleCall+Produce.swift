@@ -1,15 +1,18 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 extension ConsoleCall {
-    /// Writes one record: to its key's partition, or without a key to any.
+    /// Writes one record: to the partition that is named, else to its key's, else to any.
     func produce(_ arguments: Arguments) throws {
         let topic = try arguments.topic()
         let key = arguments["key"].map { Bytes($0) }
+        let named: Int? = arguments["partition"] == nil ? nil : try arguments.number("partition")
         var builder = RecordBatchBuilder()
         builder.append(
-            timestamp: world.clock.wall(), key: key, value: arguments["value"].map { Bytes($0) })
+            timestamp: world.clock.wall(), key: key, value: arguments["value"].map { Bytes($0) },
+            headers: try arguments.headers())
         let batch = try builder.build()
 
         var request = MetadataRequest()
@@ -20,7 +23,11 @@ extension ConsoleCall {
             try requireSuccess(response.topics.first?.errorCode)
             let partitions = response.topics.flatMap(\.partitions)
             let count = max(partitions.count, 1)
-            let index = key?.partition(among: count) ?? Int(world.random.next() % UInt64(count))
+            if let named, named >= count {
+                throw HTTPRefusal(.badRequest, "The topic has no partition \(named).")
+            }
+            let index =
+                named ?? key?.partition(among: count) ?? Int(world.random.next() % UInt64(count))
             guard let chosen = partitions.first(where: { $0.partitionIndex == index }),
                 chosen.leaderId >= 0
             else { return try requireSuccess(ErrorCode.leaderNotAvailable.rawValue) }

@@ -9,9 +9,10 @@ struct RecordFilter: Sendable {
     /// A longer value is not read as JSON.
     private static let jsonBytes = 1 << 20
 
-    private enum Term {
+    enum Term: Sendable {
         case anywhere(SoughtText)
         case key(SoughtText)
+        case value(SoughtText)
         case header(name: Bytes, SoughtText?)
         case member(path: [String], String?)
     }
@@ -29,25 +30,13 @@ struct RecordFilter: Sendable {
                 .badRequest, "A search has at most \(Self.termLimit) terms. Put a phrase in quotes."
             )
         }
-        terms = words.map(Self.term)
+        var terms: [Term] = []
+        for word in words { terms.append(try Term(word)) }
+        self.terms = terms
     }
 
-    private static func term(_ word: Substring) -> Term {
-        let plain = String(word).filter { $0 != "\"" }
-        let name = plain.prefix { $0 != "=" }
-        let value =
-            name.endIndex == plain.endIndex ? nil : String(plain[name.endIndex...].dropFirst())
-        if word.hasPrefix("key:") { return .key(SoughtText(String(plain.dropFirst(4)))) }
-        if word.hasPrefix("header:") {
-            return .header(name: Bytes(String(name.dropFirst(7))), value.map(SoughtText.init))
-        }
-        if word.hasPrefix("$.") || word.hasPrefix("$[") {
-            let path = name.dropFirst().split { $0 == "." || $0 == "[" || $0 == "]" }
-            return .member(path: path.map(String.init), value)
-        }
-        // Quotes around a term hold it together. Others are sought, as in a piece of JSON.
-        return .anywhere(SoughtText(word == "\"\(plain)\"" ? plain : String(word)))
-    }
+    /// The reply to `POST /filter`: how each term was understood.
+    var json: String { #"{"terms":[\#(terms.map(\.meaning.json).joined(separator: ","))]}"# }
 
     func matches(_ record: Record) -> Bool {
         lazy var document = record.value.flatMap {
@@ -59,6 +48,7 @@ struct RecordFilter: Sendable {
                 text.occurs(in: record.value) || text.occurs(in: record.key)
                     || record.headers.contains { text.occurs(in: $0.value) }
             case .key(let text): text.occurs(in: record.key)
+            case .value(let text): text.occurs(in: record.value)
             case .header(let name, let text):
                 record.headers.contains { $0.key == name && text?.occurs(in: $0.value) != false }
             case .member(let path, let wanted):
@@ -83,40 +73,5 @@ extension JSONValue {
         case .null: wanted == "null"
         case .array, .object: false
         }
-    }
-}
-
-/// Finds text in linear time (Knuth, Morris and Pratt), ignoring the case of ASCII letters.
-private struct SoughtText {
-    private let text: [UInt8]
-    /// For each prefix of the text: the length of the longest shorter prefix that it ends with.
-    private var overlaps = [0]
-
-    init(_ sought: String) {
-        text = sought.utf8.map(Self.lowercased)
-        var matched = 0
-        for byte in text.dropFirst() {
-            advance(&matched, over: byte)
-            overlaps.append(matched)
-        }
-    }
-
-    func occurs(in bytes: Bytes?) -> Bool {
-        guard let bytes else { return false }
-        var (matched, index) = (0, 0)
-        while matched < text.count, index < bytes.count {
-            advance(&matched, over: Self.lowercased(bytes[index]))
-            index += 1
-        }
-        return matched == text.count
-    }
-
-    private func advance(_ matched: inout Int, over byte: UInt8) {
-        while matched > 0, text[matched] != byte { matched = overlaps[matched - 1] }
-        if text[matched] == byte { matched += 1 }
-    }
-
-    private static func lowercased(_ byte: UInt8) -> UInt8 {
-        byte &- 0x41 < 26 ? byte | 0x20 : byte
     }
 }

@@ -37,6 +37,21 @@ extension Reply {
     }
 }
 
+extension String {
+    /// As a JSON string, with its quotes.
+    var json: String {
+        var written = "\""
+        for scalar in unicodeScalars {
+            if scalar == "\"" || scalar == "\\" || scalar.value < 0x20 {
+                written += "\\u" + String(scalar.value + 0x10000, radix: 16).dropFirst()
+            } else {
+                written.unicodeScalars.append(scalar)
+            }
+        }
+        return written + "\""
+    }
+}
+
 extension HTTPRefusal {
     static var nothingHere: HTTPRefusal {
         HTTPRefusal(.notFound, "There is nothing here: try GET /.")

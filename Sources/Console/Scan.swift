@@ -1,9 +1,10 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSecurity
 internal import ApusWireProtocol
 
-/// One step of a search: one Fetch of one partition, and the last records of it that match.
+/// One step of a search: one Fetch of one partition, and the records of it that match.
 /// The page strings steps together, so a search that nobody waits for costs nothing more.
 struct Scan: Sendable {
     static let matchLimit = 50
@@ -13,13 +14,37 @@ struct Scan: Sendable {
     static let batchBytes = 32 << 20
     /// The headers of a record with more are neither searched nor shown.
     static let headerLimit = 1000
+    /// No further match is added to an export's step after so many bytes of matches.
+    static let exportBytes = 1 << 20
+
+    /// Which matches a step returns.
+    private enum Mode: String {
+        /// The beginnings of the last `matchLimit`.
+        case newest
+        /// The beginnings of the first `matchLimit`.
+        case oldest
+        /// The first one, with its headers.
+        case whole
+        /// The first ones with their headers, up to `matchLimit` or `exportBytes`.
+        case export
+    }
+
+    /// What became of a record's transaction, unless it has none or was committed.
+    private enum Outcome: String {
+        case aborted
+        /// At or after the last stable offset, where a fetch does not tell.
+        case pending
+    }
 
     private struct Findings {
         var next: Offset
-        var matches: ArraySlice<Record> = []
+        var matches: ArraySlice<(record: Record, outcome: Outcome?)> = []
         var firstTime: Timestamp?
         var bytes = 0
+        var matchedBytes = 0
         var skippedBatches = 0
+        /// The step has all the matches that it returns, and `next` follows the last one.
+        var isFull = false
     }
 
     private let leader: BrokerID
@@ -28,8 +53,9 @@ struct Scan: Sendable {
     private let start: Offset
     private let end: Offset
     private let filter: RecordFilter
-    /// The first match with its headers, instead of the beginnings of many.
-    private let isWhole: Bool
+    private let mode: Mode
+
+    private var isWhole: Bool { mode == .whole || mode == .export }
 
     init(_ arguments: Arguments) throws {
         leader = BrokerID(try arguments.number("leader") as Int32)
@@ -37,13 +63,38 @@ struct Scan: Sendable {
         partition = try arguments.number("partition")
         start = Offset(try arguments.number("from") as Int64)
         end = Offset(try arguments.number("to") as Int64)
-        filter = try RecordFilter(arguments.text("search", limit: 1024))
-        isWhole = arguments["whole"] != nil
+        filter = try arguments.filter()
+        let name = arguments["mode"] ?? (arguments["whole"] == nil ? "newest" : "whole")
+        guard let mode = Mode(rawValue: name) else {
+            throw HTTPRefusal(.badRequest, "The mode must be newest, oldest, whole or export.")
+        }
+        self.mode = mode
     }
 
+    /// Only a `read_committed` fetch names aborted transactions, and it stops at the last stable
+    /// offset. What lies after that takes a second fetch.
     func run(_ call: ConsoleCall) {
+        fetch(call, isCommitted: true) { data, bytes in
+            if bytes.count == 0, data.lastStableOffset < min(end.rawValue, data.highWatermark) {
+                return fetch(call, isCommitted: false) { _, bytes in
+                    call.reply(Reply(json: json(try search(bytes, aborted: nil))))
+                }
+            }
+            let aborted = AbortedTransactions(
+                (data.abortedTransactions ?? []).map {
+                    (ProducerID($0.producerId), Offset($0.firstOffset))
+                })
+            call.reply(Reply(json: json(try search(bytes, aborted: aborted))))
+        }
+    }
+
+    private func fetch(
+        _ call: ConsoleCall, isCommitted: Bool,
+        then step: @escaping @Sendable (FetchResponse.PartitionData, Bytes) throws -> Void
+    ) {
         var request = FetchRequest()
-        request.maxBytes = isWhole ? 1 : 1 << 20
+        request.isolationLevel = isCommitted ? 1 : 0
+        request.maxBytes = mode == .whole ? 1 : 1 << 20
         request.topics = [.init()]
         request.topics[0].topic = topic
         request.topics[0].partitions = [.init()]
@@ -51,23 +102,32 @@ struct Scan: Sendable {
         request.topics[0].partitions[0].fetchOffset = start.rawValue
         request.topics[0].partitions[0].partitionMaxBytes = request.maxBytes
         call.ask(request, version: 12, of: leader) { response in
-            let data = response.responses.first?.partitions.first
             try requireSuccess(response.errorCode)
-            try requireSuccess(data?.errorCode)
-            let bytes: Bytes = if case .bytes(let bytes) = data?.records { bytes } else { .empty }
-            call.reply(Reply(json: json(try search(bytes))))
+            guard let data = response.responses.first?.partitions.first else {
+                return try requireSuccess(nil)
+            }
+            try requireSuccess(data.errorCode)
+            let bytes: Bytes = if case .bytes(let bytes) = data.records { bytes } else { .empty }
+            try step(data, bytes)
         }
     }
 
-    private func search(_ bytes: Bytes) throws -> Findings {
+    /// - Parameter aborted: nil for batches after the last stable offset.
+    private func search(_ bytes: Bytes, aborted: AbortedTransactions?) throws -> Findings {
+        var aborted = aborted
         var found = Findings(next: start)
         var batches = RecordBatches(bytes)
-        while found.next < end, found.bytes < Self.stepBytes, let batch = try batches.next() {
-            if batch.header.baseOffset >= end || isWhole && !found.matches.isEmpty { break }
+        while found.next < end, found.bytes < Self.stepBytes, !found.isFull,
+            let batch = try batches.next()
+        {
+            if batch.header.baseOffset >= end { break }
             found.next = max(found.next, batch.header.nextOffset)
-            if batch.header.attributes.isControl { continue }
             do {
-                try search(batch, into: &found)
+                let isAdmitted = try aborted?.admits(batch)
+                if batch.header.attributes.isControl { continue }
+                var outcome: Outcome? = isAdmitted == false ? .aborted : nil
+                if isAdmitted == nil, batch.header.attributes.isTransactional { outcome = .pending }
+                try search(batch, outcome, into: &found)
             } catch {
                 // It may have been expanded up to the limit: that is enough for one step.
                 found.skippedBatches += 1
@@ -79,11 +139,16 @@ struct Scan: Sendable {
         return found
     }
 
-    private func search(_ batch: RecordBatch, into found: inout Findings) throws {
+    private func search(_ batch: RecordBatch, _ outcome: Outcome?, into found: inout Findings)
+        throws
+    {
         try batch.validate(from: .log)
         var records = try batch.records(decompressionLimit: Self.batchBytes)
         found.bytes += records.bytesLeft
+        var bytesLeft = records.bytesLeft
         while let place = try records.nextPlace(), place.offset < end {
+            let size = bytesLeft - records.bytesLeft
+            bytesLeft -= size
             if place.offset < start { continue }
             found.firstTime = found.firstTime ?? place.timestamp
             let record = Record(
@@ -91,9 +156,17 @@ struct Scan: Sendable {
                 key: records.bytes(at: place.key), value: records.bytes(at: place.value),
                 headers: place.headerCount > Self.headerLimit ? [] : try records.headers(of: place))
             guard filter.matches(record) else { continue }
-            found.matches.append(record)
-            if isWhole { return }
-            if found.matches.count > Self.matchLimit { found.matches.removeFirst() }
+            found.matches.append((record, outcome))
+            found.matchedBytes += size
+            if mode == .newest {
+                if found.matches.count > Self.matchLimit { found.matches.removeFirst() }
+            } else if mode == .whole || found.matches.count == Self.matchLimit
+                || (mode == .export && found.matchedBytes >= Self.exportBytes)
+            {
+                // This cannot overflow, because the offset is below `end`.
+                (found.next, found.isFull) = (Offset(place.offset.rawValue + 1), true)
+                return
+            }
         }
     }
 
@@ -101,17 +174,18 @@ struct Scan: Sendable {
         """
         {"next":"\(min(found.next, end))","bytes":"\(found.bytes)",\
         "firstTime":"\(found.firstTime?.description ?? "")","skipped":"\(found.skippedBatches)",\
-        "messages":[\(found.matches.map(json).joined(separator: ","))]}
+        "messages":[\(found.matches.map { json($0.record, $0.outcome) }.joined(separator: ","))]}
         """
     }
 
-    private func json(_ record: Record) -> String {
+    private func json(_ record: Record, _ outcome: Outcome?) -> String {
         let limit = isWhole ? 1 << 20 : 300
         let headers = (isWhole ? record.headers : []).map {
             "[\(json($0.key, limit: 256)),\(json($0.value, limit: 4096))]"
         }
         return """
             {"offset":"\(record.offset)","time":"\(record.timestamp)",\
+            "transaction":\(outcome?.rawValue.json ?? "null"),\
             "key":\(json(record.key, limit: limit)),"value":\(json(record.value, limit: limit)),\
             "headers":[\(headers.joined(separator: ","))]}
             """

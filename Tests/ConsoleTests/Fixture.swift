@@ -12,8 +12,15 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
     let asked = Mutex<[(request: any RequestMessage, broker: BrokerID?, user: String?)]>([])
     let milliseconds = Mutex<Int64>(0)
     let records = Mutex(Bytes.empty)
-    /// Requests to broker 9 wait here, and fail when called.
+    /// Requests to broker 9 wait here, and fail when called. Those to broker 8 fail at once.
     let held = Mutex<[@Sendable () -> Void]>([])
+
+    /// What a `read_committed` fetch returns, if that is not `records`.
+    let committed = Mutex<FetchResponse.PartitionData?>(nil)
+    private let responses = Mutex<[any ResponseMessage]>([])
+
+    /// From now on, requests of this response's kind get it.
+    func respond(with response: some ResponseMessage) { responses.withLock { $0.append(response) } }
 
     var requestCount: Int { asked.withLock { $0.count } }
 
@@ -23,10 +30,16 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
     ) {
         asked.withLock { $0.append((request, broker, user)) }
         if broker == BrokerID(9) { return held.withLock { $0.append { answer(nil) } } }
+        if broker == BrokerID(8) { return answer(nil) }
+        let prepared = responses.withLock { $0 }.compactMap { $0 as? Request.Response }
+        if let response = prepared.last { return answer(response) }
         var fetched = FetchResponse()
         fetched.responses = [.init()]
         fetched.responses[0].partitions = [.init()]
         fetched.responses[0].partitions[0].records = .bytes(records.withLock { $0 })
+        if (request as? FetchRequest)?.isolationLevel == 1, let data = committed.withLock({ $0 }) {
+            fetched.responses[0].partitions = [data]
+        }
         answer(fetched as? Request.Response ?? Request.Response())
     }
 

@@ -9,10 +9,10 @@ internal import Testing
 
 @Suite("Who may do what in the console")
 struct SafetyTests {
-    @Test("the page is under 60 KB, and its policy allows only its own script")
+    @Test("the page is under 120 KB, and its policy allows only its own script")
     func page() throws {
         let reply = try #require(Fixture().send("GET /"))
-        #expect(reply.body.count < 60_000)
+        #expect(reply.body.count < 120_000)
         let script = try #require(
             reply.body.text?.split(separator: #"<script type="module">"#).last)
         let hash = Base64.encode(SHA2.sha256.digest(Array(script.utf8.dropLast("</script>".count))))
@@ -20,6 +20,8 @@ struct SafetyTests {
             reply.response.head(.known(reply.body.count), keepsAlive: true, at: Timestamp(0)).text)
         #expect(
             head.contains("default-src 'none';") && head.contains("script-src 'sha256-\(hash)';"))
+        #expect(script.contains("addEventListener('hashchange'"))
+        #expect(reply.body.text?.contains(#"data-writable="false" data-login="""#) == true)
     }
 
     @Test(

@@ -2,6 +2,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSecurity
+internal import ApusWireProtocol
 internal import Synchronization
 internal import Testing
 
@@ -31,8 +32,9 @@ struct SearchTests {
             ("PAID order", "paid refund"), ("aab", "aaaab"), (#""in full""#, #""full in""#),
             ("key:der-7", "key:paid"), ("header:trace", "header:tra"),
             ("header:trace=ab", "header:trace=x"),
-            ("$.a.b=3", "$.a.b=33"), ("$.a", "$.b"), ("$.l[1]=true", "$.l[-1]"), (#""b":3"#, ".*"),
+            ("$.a.b=3", "$.a.b=33"), ("$.a", "$.b"), ("$.l[1]=true", "$.l[2]"), (#""b":3"#, ".*"),
             ("$.l[0]=9007199254740993", "$.l[0]=9007199254740992"),
+            ("value:paid", "value:order"), ("key:order", #""NOT""#),
             (#"$.s="paid in full""#, "$.s=paid"),
         ])
     func terms(matching: String, other: String) throws {
@@ -42,6 +44,88 @@ struct SearchTests {
             headers: [RecordHeader("trace", Bytes("aaab"))])
         #expect(try RecordFilter(matching).matches(record))
         #expect(try !RecordFilter(other).matches(record))
+    }
+
+    @Test(
+        "text is found through JSON escapes, and as it is stored",
+        arguments: [
+            ("müller", #"M\u00FCller"#), ("a/b", #"a\/b"#), ("x😀", #"x\ud83d\ude00"#),
+            (#""id":7"#, #"{\"id\":7}"#), (#"u00fc"#, #"\u00fc"#), (#"c:\new"#, #"c:\\new"#),
+        ])
+    func escapes(sought: String, stored: String) throws {
+        func matches(_ value: Bytes) throws -> Bool {
+            try RecordFilter(sought).matches(
+                Record(offset: .zero, timestamp: .none, key: nil, value: value, headers: []))
+        }
+        let bytes = Bytes(stored)
+        #expect(try matches(bytes))
+        for count in 0..<bytes.count - 1 { #expect(try !matches(bytes.slice(0..<count))) }
+    }
+
+    @Test(
+        "a term that looks like a query and is not understood is refused",
+        arguments: [
+            "$.a>3", "$.a!=3", "$.a==3", "$.a = 3", "$..a", "$.l[*]", "$.l[-1]", "$.l[0", "$.",
+            "key:", "header:=x", "Key:a", "partition:3", "a OR b", #""paid in"#, #"key:"a"#,
+        ])
+    func unknownTerms(search: String) {
+        let reply = fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#))
+        #expect(reply?.status == .badRequest)
+        #expect(reply?.body.text?.hasPrefix("The search does not understand") == true)
+    }
+
+    @Test("the page is told how each term was understood")
+    func meanings() throws {
+        let search = #"user:42 key:"a b" $."a>b"=1"#
+        let reply = try #require(fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#)))
+        #expect(
+            try JSONValue(reply.body)["terms"]?.elements?.map(\.text) == [
+                "the text “user:42” anywhere", "“a b” in the key", "a JSON member a>b that is “1”",
+            ])
+    }
+
+    @Test("a step forwards gives the first 50 matches, and goes on after the last of them")
+    func forwards() throws {
+        try append(100, at: 0)
+        let found = try fixture.scan(from: 10, to: 100, more: #","mode":"oldest""#)
+        #expect(offsets(found) == (10..<60).map { String($0) })
+        #expect(found["next"] == .string("60"))
+    }
+
+    @Test("a step of an export gives whole values, up to its share of bytes")
+    func export() throws {
+        try append(3, at: 0, valueBytes: Scan.exportBytes / 2)
+        let found = try fixture.scan(from: 0, to: 3, more: #","mode":"export""#)
+        #expect(offsets(found) == ["0", "1"] && found["next"] == .string("2"))
+        let data = found["messages"]?.elements?.first?["value"]?["data"]?.text
+        #expect(data?.utf8.count ?? 0 > Scan.exportBytes / 2)
+    }
+
+    @Test("records of aborted transactions, and those after the last stable offset, are marked")
+    func transactions() throws {
+        func batch(at offset: Int64, of producer: Int64) throws -> [UInt8] {
+            var builder = RecordBatchBuilder(
+                baseOffset: Offset(offset), 
+                producer: .init(id: ProducerID(producer), epoch: ProducerEpoch(0), baseSequence: 0),
+                isTransactional: true)
+            builder.append(timestamp: Timestamp(1), key: nil, value: nil)
+            return try builder.build().array
+        }
+        func outcomes(from offset: Int64) throws -> [JSONValue?]? {
+            try fixture.scan(from: offset, to: 3)["messages"]?.elements?.map { $0["transaction"] }
+        }
+        var data = FetchResponse.PartitionData()
+        (data.lastStableOffset, data.highWatermark) = (2, 3)
+        data.abortedTransactions = [.init()]
+        data.abortedTransactions?[0].producerId = 7
+        data.records = .bytes(Bytes(try batch(at: 0, of: 7) + batch(at: 1, of: 8)))
+        fixture.broker.committed.withLock { [data] in $0 = data }
+        #expect(try outcomes(from: 0) == [.string("aborted"), .null])
+
+        let open = Bytes(try batch(at: 2, of: 9))
+        fixture.broker.records.withLock { $0 = open }
+        fixture.broker.committed.withLock { $0?.records = .bytes(.empty) }
+        #expect(try outcomes(from: 2) == [.string("pending")])
     }
 
     @Test("more than eight terms are refused")

@@ -15,6 +15,7 @@ from time import time
 from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
+import console_scenarios as more
 import secure
 from browser import Browser
 from cases.security import allow
@@ -258,7 +259,8 @@ def a_lost_broker_comes_first(stage, page):
     # Without a majority nobody declares a broker down.
     Cluster.all_at_once(stage.brokers[1:], Node.kill)
     page.type("b")
-    page.sees("not checked\tBroker")
+    page.sees("no response\tBroker 2", "no response\tBroker 3", "no controller")
+    stage.look("no-majority")
     Cluster.all_at_once(stage.brokers[1:], Node.start)
 
 
@@ -391,6 +393,16 @@ SCENARIOS = {
     acls_apply_on_every_broker_over_https: ([3], CLOSED),
     connections_are_bounded: ([1], {}),
     five_thousand_topics_are_listed: ([1], {}),
+    more.a_list_starts_at_an_offset_a_time_or_a_partition: ([3], {}),
+    more.a_search_says_what_it_understands: ([1], {}),
+    more.binary_values_are_explained: ([1], {}),
+    more.transactions_are_listed_and_their_messages_marked: ([3], {}),
+    more.messages_are_exported_whole_and_stay_text: ([1], {}),
+    more.a_message_is_produced_with_headers: ([1], WRITABLE),
+    more.partitions_without_a_commit_count_as_lag: ([3], {}),
+    more.controllers_and_reassignments_are_shown: ([3], {}),
+    more.acls_are_listed_for_those_who_may_describe_the_cluster: ([1], CLOSED),
+    more.lost_coordinators_are_named: ([3], {}),
 }
 
 

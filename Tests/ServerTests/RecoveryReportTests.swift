@@ -2,7 +2,6 @@ import ApusPrimitives
 import Glibc
 import Testing
 
-@testable import ApusClient
 @testable import ApusServer
 @testable import apus
 
@@ -35,22 +34,5 @@ import Testing
         // Safe: `chown` keeps no pointer.
         let report = try report { _ = unsafe chown("\($0)/meta.properties", 1234, 1234) }
         #expect(report.contains("belongs to user 1234"), "\(report)")
-    }
-
-    @Test(
-        "a silent voter that fetches under another directory id has a new disk",
-        arguments: [(100, "has a new disk"), (60_000, "is silent")])
-    func newDisk(sinceFetch: Int, words: String) {
-        func replica(directory: UInt64, sinceFetch: Int) -> QuorumDescription.Replica {
-            QuorumDescription.Replica(
-                id: BrokerID(3), address: nil, unrecordedAddress: nil,
-                directoryID: UUID128(high: 1, low: directory), end: .zero, lag: 0,
-                sinceFetch: Int64(sinceFetch), sinceCaughtUp: nil)
-        }
-        let quorum = QuorumDescription(
-            leader: BrokerID(1), epoch: .zero, highWatermark: .zero,
-            voters: [replica(directory: 1, sinceFetch: 90_000)],
-            observers: [replica(directory: 2, sinceFetch: sinceFetch)], listener: nil)
-        #expect(quorum.problems.count == 1 && quorum.problems[0].contains(words))
     }
 }

@@ -11,7 +11,11 @@ struct ImportTests {
         "LogCore": ["Codecs", "RecordFormat", "Primitives"],
         "WireProtocol": ["Primitives"],
         "Networking": ["Primitives", "CPlatform", "CTLS"],
-        "Console": ["WireProtocol", "RecordFormat", "Networking", "Security", "Primitives"],
+        "Health": ["WireProtocol", "Primitives"],
+        "Console": [
+            "WireProtocol", "RecordFormat", "Networking", "Security", "Primitives", "Health",
+            "CConsolePage",
+        ],
         "Security": ["Primitives", "CTLS"],
         "Metadata": ["WireProtocol", "RecordFormat"],
         "Peers": ["WireProtocol", "Networking", "Security"],
@@ -22,7 +26,7 @@ struct ImportTests {
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
         "Metrics": ["Requests"],
         "Server": ["Metrics", "Console"],
-        "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Codecs"],
+        "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Codecs", "Health"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations", "Client",

@@ -12,6 +12,8 @@ package struct LogDirectoryUse: Sendable {
     package let sizes: [TopicPartition: Int64]
     /// Directories in it with committed records that a replica had to truncate.
     package var truncatedTails: [String] = []
+    /// The size of its disk; nil if the broker does not tell.
+    package var totalBytes: Int64?
 }
 
 extension Admin {
@@ -75,6 +77,7 @@ extension LogDirectoryUse {
         self.init(
             broker: broker, path: result.logDir, isOffline: result.errorCode != 0,
             freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes,
-            truncatedTails: result.truncatedTails)
+            truncatedTails: result.truncatedTails,
+            totalBytes: result.totalBytes < 0 ? nil : result.totalBytes)
     }
 }

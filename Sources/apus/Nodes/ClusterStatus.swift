@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusHealth
 internal import ApusPrimitives
 
 /// `apus cluster`: a cluster at a glance, and whether it is healthy.
@@ -9,7 +10,8 @@ struct ClusterStatus: ClusterCommand {
         Shows the brokers, their bytes on disk, and what is wrong. A cluster is healthy
         if its controllers have a leader and follow it, every broker is active and
         responds, no log directory is offline, and all replicas are in sync. Otherwise
-        the exit code is 1. Only what this user may see is checked.
+        the exit code is 1. A disk that is over 90% full is a warning. Only what this
+        user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds
@@ -38,6 +40,7 @@ struct ClusterStatus: ClusterCommand {
             writeJSON(health, session.output)
         } else {
             write(health, session.output)
+            health.warnings.forEach(session.note)
         }
         return health.problems.isEmpty ? .success : .failed
     }
@@ -76,6 +79,7 @@ struct ClusterStatus: ClusterCommand {
             entry.end(line: false)
         }
         object.add("problems", each: health.problems) { output.writeJSON($0) }
+        object.add("warnings", each: health.warnings) { output.writeJSON($0) }
         object.end()
     }
 }
@@ -85,53 +89,38 @@ private struct ClusterHealth {
     let metadata: ClusterMetadata
     let brokers: [BrokerDescription]
     private let directories: [LogDirectoryUse]
+    private let findings: [Finding]
+
     /// A sentence each, with the next step.
-    private(set) var problems: [String] = []
+    var problems: [String] { findings.filter { $0.severity == .problem }.map(\.sentence) }
+    var warnings: [String] { findings.filter { $0.severity == .warning }.map(\.sentence) }
 
     init(_ session: ClusterSession) async throws {
         metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
         brokers = try await session.admin.brokers()
-        let hasController = try await session.admin.hasController()
+        var facts = ClusterFacts()
+        facts.hasController = try await session.admin.hasController()
         let (directories, failures) = try await session.admin.logDirectories()
         self.directories = directories
-        if !hasController {
-            problems.append("the controllers have no leader; apus quorum status says more")
+        facts.directories = directories.map(\.facts)
+        if facts.hasController, let quorum = try? await session.admin.quorum() {
+            facts.voters = quorum.voters.map(\.facts)
+            facts.observers = quorum.observers.map(\.facts)
         }
-        problems += (try? await session.admin.quorum())?.problems ?? []
-        if !failures.contains(where: \.isUnreachable) {
-            problems += try await session.coordinatorProblems(in: metadata)
+        facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
+        if facts.unreachable.isEmpty {
+            facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
         }
-        problems += failures.filter(\.isUnreachable).map(\.description)
-        for broker in brokers where broker.isFenced {
-            problems.append(
-                "broker \(broker.id) is fenced; start it, or remove it with apus broker unregister")
-        }
-        for directory in directories where directory.isOffline {
-            problems.append(
-                "\(directory.path) of broker \(directory.broker) is offline; that broker's log says why"
-            )
-        }
-        problems += directories.flatMap { directory in
-            directory.truncatedTails.map {
-                "broker \(directory.broker) truncated committed records and keeps them in "
-                    + "\(directory.path)/\($0); read them with apus log dump, then remove it"
+        facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
+        facts.clocks = try await session.admin.clocks().map { ($0.broker, $0.milliseconds) }
+        for topic in metadata.topics {
+            for partition in topic.partitions {
+                facts.addPartition(
+                    of: topic.name, hasLeader: partition.leader != nil,
+                    replicas: partition.replicas.count, inSync: partition.inSync.count)
             }
         }
-        problems += try await session.admin.clocks().problems
-        notePartitions("without a leader") { $0.leader == nil }
-        notePartitions("under-replicated") {
-            $0.leader != nil && $0.inSync.count < $0.replicas.count
-        }
-    }
-
-    private mutating func notePartitions(
-        _ state: String, _ isSo: (ClusterMetadata.Partition) -> Bool
-    ) {
-        guard let first = metadata.topics.first(where: { $0.partitions.contains(where: isSo) })
-        else { return }
-        let count = metadata.topics.flatMap(\.partitions).count(where: isSo)
-        problems.append(
-            "\(count.counted("partition")) \(state); start with apus topic describe \(first.name)")
+        findings = facts.findings
     }
 
     var partitionCount: Int { metadata.topics.reduce(0) { $0 + $1.partitions.count } }
@@ -141,5 +130,23 @@ private struct ClusterHealth {
         let own = directories.filter { $0.broker == broker }
         if own.isEmpty { return (nil, nil) }
         return (own.flatMap(\.sizes.values).total { $0 }, own.compactMap(\.freeBytes).min())
+    }
+}
+
+extension LogDirectoryUse {
+    fileprivate var facts: ClusterFacts.Directory {
+        var directory = ClusterFacts.Directory(path, of: broker)
+        directory.isOffline = isOffline
+        (directory.freeBytes, directory.totalBytes) = (freeBytes, totalBytes)
+        directory.truncatedTails = truncatedTails
+        return directory
+    }
+}
+
+extension QuorumDescription.Replica {
+    fileprivate var facts: ClusterFacts.QuorumMember {
+        ClusterFacts.QuorumMember(
+            id, hasFetched: end != nil, sinceFetch: sinceFetch, unrecordedAddress: unrecordedAddress
+        )
     }
 }

@@ -1,15 +1,18 @@
 internal import ApusPrimitives
 internal import ApusSecurity
 internal import ApusWireProtocol
+internal import CApusConsolePage
 
 /// The one document of the console. The policy names its script and its style by their hashes, so
 /// the browser runs nothing else.
 enum Page {
-    private static let script = [kafka, cluster, elements, messages, views, actions, navigation]
-        .map(\.description).joined(separator: "\n")
+    // Safe: each is a constant of the program that ends with a NUL.
+    private static let markup = unsafe String(cString: apus_console_markup())
+    private static let style = unsafe String(cString: apus_console_style())
+    private static let script = unsafe String(cString: apus_console_script())
 
     private static let allowances = """
-        script-src '\(hash(script))'; style-src '\(hash(style.description))'; \
+        script-src '\(hash(script))'; style-src '\(hash(style))'; \
         connect-src 'self'; img-src data:
         """
 
@@ -23,20 +26,13 @@ enum Page {
 
     static func reply(_ settings: ConsoleSettings) -> Reply {
         let login = settings.needsUserLogin ? "user" : settings.needsLogin ? "password" : ""
-        let document = """
-            <!doctype html>
-            <html lang="en">
-            <meta charset="utf-8">
-            <meta name="viewport" content="width=device-width, initial-scale=1">
-            <title>Apus</title>
-            <link rel="icon" href="data:,">
-            <style>\(style)</style>
-            <body data-writable="\(settings.isWritable)" data-login="\(login)" data-errors="\(errorNames)">
-            <header></header>
-            <p id="problem" role="alert"></p>
-            <main><noscript>The console needs JavaScript.</noscript></main>
-            <script type="module">\(script)</script>
-            """
+        let values: [Substring: String] = [
+            "style": style, "script": script, "errors": errorNames, "login": login,
+            "writable": "\(settings.isWritable)",
+        ]
+        // The markup names each value between two percent signs.
+        let document = markup.dropLast().split(separator: "%").map { values[$0] ?? String($0) }
+            .joined()
         return Reply(
             type: "text/html; charset=utf-8", body: Bytes(document), allowances: allowances)
     }

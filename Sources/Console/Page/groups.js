@@ -1,0 +1,85 @@
+// The list of groups, and one group.
+
+/** @param {Group} group */
+const groupState = ({ state }) => badge(state, { Stable: 'good', Empty: 'note' }[state] ?? 'warn');
+
+/** Such as "orders: 0, 2; payments: 1". @param {Partition[]} partitions */
+const partitionList = partitions =>
+  nest(partitions, p => p.index)
+    .map(t => `${t.name}: ${t.partitions.sort(compare).join(', ')}`)
+    .join('; ');
+
+/**
+ * With a topic: the groups that read it, and their lag in it.
+ * @param {HTMLElement} view
+ * @param {Fields} fields
+ */
+function groupsView(view, { topic }) {
+  /** @type {Record<string, (group: Group) => Content>} */
+  const columns = {
+    Group: g => link(g.name, 'group', { name: g.name }),
+    State: groupState,
+    'Topics.wide.key': g => [...new Set(g.progress.map(p => p.topic))].join(', '),
+    'Lag.number': g => count(g.lag),
+    'Trend.number': g => trend(g.lags),
+  };
+  const list = listing('group', columns);
+  fill(view, topic ? topicHeading(topic, 'groups') : heading('Groups'), list.parts);
+  repeat(view, async () => {
+    const { groups, gap } = await loadGroups({ topic });
+    await list.update(groups, gap);
+  });
+}
+
+/** @param {HTMLElement} view @param {Fields} fields */
+function groupView(view, { name }) {
+  fill(view, heading(name), loading());
+  repeat(view, async () => {
+    const group = await loadGroup(name);
+    const { progress, members } = group;
+    // A partition's first commit is not a burst of reading, so it starts another series.
+    const committed = progress.map(p => p.offset).filter(offset => offset !== undefined);
+    const read = samplesOf(`read ${committed.length} ${name}`).add(sum(committed));
+    redraw(
+      view,
+      heading(
+        name,
+        action('Move offsets', () => moveOffsets(group)),
+        action('Delete group', () => deleteGroup(group)),
+      ),
+      facts({
+        State: groupState(group),
+        Lag: count(group.lag),
+        Trend: trend(group.lags),
+        Committed: rate(read),
+        Protocol: group.type,
+        Coordinator: group.coordinator,
+      }),
+      table(
+        progress,
+        {
+          Partition: idOf,
+          'Waits at.number': p =>
+            p.offset === undefined ? badge('no commit', 'warn') : messageLink(p, p.offset),
+          'End.number': p => p.end ?? '–',
+          'Lag.number': p => count(p.lag),
+          'Member.code.member.wide': p => p.member?.instance ?? p.member?.id ?? '–',
+        },
+        'No committed offsets.',
+      ),
+      committed.length < progress.length &&
+        note('Without a commit, every message of a partition counts as lag.'),
+      el('h2', 'Members'),
+      table(
+        members ?? [],
+        {
+          'Member.code': m => m.instance ?? m.id,
+          Client: m => m.client,
+          'Host.wide': m => m.host,
+          Partitions: m => partitionList(m.assigned) || '–',
+        },
+        members ? 'None.' : 'The members are not known.',
+      ),
+    );
+  });
+}

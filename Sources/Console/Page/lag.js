@@ -1,0 +1,88 @@
+// Groups: their members, their committed offsets and their lag.
+
+/**
+ * Adds to each group its members, and what is assigned to them.
+ * @param {Group[]} groups
+ * @param {number} coordinator
+ */
+async function addMembers(groups, coordinator) {
+  for (const group of groups) if (group.state === 'Empty') group.members = [];
+  const active = groups.filter(group => !group.members);
+  const byName = new Map(active.map(group => [group.name, group]));
+  const byAPI = Map.groupBy(active, group =>
+    group.type.toLowerCase() === 'consumer' ? 'ConsumerGroupDescribe' : 'DescribeGroups',
+  );
+  for (const [api, own] of byAPI) {
+    const response = await kafka(api, { names: own.map(group => group.name) }, coordinator);
+    for (const { name, error, protocol, members } of response.groups) {
+      if (error) continue;
+      for (const member of members) {
+        if (api === 'ConsumerGroupDescribe') member.assigned = expand(member.has.topics);
+        else member.assigned = protocol === 'consumer' ? decodeAssignment(member.has) : [];
+      }
+      byName.get(name).members = members;
+    }
+  }
+}
+
+/**
+ * @param {{ name: string, partitions: number[] }[]} topics
+ * @returns {Partition[]}
+ */
+const expand = topics => topics.flatMap(t => t.partitions.map(index => ({ topic: t.name, index })));
+
+/** The partitions with a committed offset or a member. @param {Group} group */
+function progressOf(group) {
+  /** @type {Map<string, Progress>} */
+  const byID = new Map();
+  for (const p of flatten(group.topics)) if (p.offset >= 0) byID.set(idOf(p), p);
+  for (const member of group.members ?? []) {
+    for (const p of member.assigned) byID.set(idOf(p), { ...p, ...byID.get(idOf(p)), member });
+  }
+  return [...byID.values()].sort((a, b) => compare(a.topic, b.topic) || a.index - b.index);
+}
+
+/**
+ * All groups, the one named, or those that read a topic. The largest lag comes first.
+ * `gap` says why groups may be missing.
+ * @param {{ name?: string, topic?: string }} wanted
+ */
+async function loadGroups({ name, topic }) {
+  const { found, gap } = await askCoordinators('__consumer_offsets', async id => {
+    /** @type {Group[]} */
+    const all = (await kafka('ListGroups', { states: [], types: [] }, id)).groups;
+    const listed = all.filter(group => name == null || group.name === name);
+    if (!listed.length) return [];
+    /** @type {Group[]} */
+    const fetched = (await kafka('OffsetFetch', { groups: listed }, id)).groups;
+    const byName = new Map(fetched.map(group => [group.name, group]));
+    await addMembers(listed, id);
+    return listed.map(group => ({ ...group, ...byName.get(group.name), coordinator: id }));
+  });
+  for (const group of found) {
+    group.progress = progressOf(group).filter(p => !topic || p.topic === topic);
+  }
+  const groups = found.filter(group => !topic || group.progress.length);
+  const names = new Set(groups.flatMap(group => group.progress.map(p => p.topic)));
+  const { topics } = await metadata([...names]);
+  const deleted = new Set(topics.filter(t => t.error === unknownTopic).map(t => t.name));
+  const byID = new Map((await withBounds(topics)).map(p => [idOf(p), p]));
+  for (const group of groups) {
+    group.progress = group.progress.map(p => ({ ...byID.get(idOf(p)), ...p }));
+    // Without a committed offset, every message waits.
+    for (const p of group.progress) p.lag = distance(p.offset ?? p.start, p.end);
+    const lags = group.progress.filter(p => !deleted.has(p.topic)).map(p => p.lag);
+    if (!group.error && group.members && lags.length) group.lag = sum(lags);
+    group.lags = samplesOf(`lag ${topic ?? ''} ${group.name}`).add(group.lag);
+  }
+  groups.sort((a, b) => compare(b.lag ?? -1n, a.lag ?? -1n) || compare(a.name, b.name));
+  return { groups, gap };
+}
+
+/** @param {string} name @returns {Promise<Group>} */
+async function loadGroup(name) {
+  const { groups, gap } = await loadGroups({ name });
+  if (groups.length) return check(groups[0]);
+  if (gap) throw Error(`The group ${name} cannot be found now: ${gap}.`);
+  throw Error(`There is no group ${name}, or you may not see it.`);
+}

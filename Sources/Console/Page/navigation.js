@@ -1,0 +1,164 @@
+// Addresses, the login and the keyboard. The script starts at the end of this file.
+
+const sections = ['topics', 'groups', 'brokers', 'settings'];
+const views = new Map(
+  Object.entries({
+    topics: topicsView,
+    messages: messagesView,
+    message: messageView,
+    partitions: partitionsView,
+    groups: groupsView,
+    group: groupView,
+    brokers: brokersView,
+    controllers: controllersView,
+    reassignments: reassignmentsView,
+    transactions: transactionsView,
+    acls: aclsView,
+    settings: settingsView,
+  }),
+);
+
+const mustLogIn = () => page.login && !localStorage.session;
+/** @param {number} milliseconds */
+const pause = milliseconds => new Promise(resume => setTimeout(resume, milliseconds));
+
+/**
+ * Runs `refresh` now, and again for as long as somebody looks at the view. While it fails,
+ * the view is marked as stale.
+ * @param {HTMLElement} view
+ * @param {() => Promise<unknown>} refresh
+ */
+async function repeat(view, refresh, interval = 3000, isDue = () => true) {
+  for (let isFirst = true; view.isConnected; isFirst = false) {
+    if (isFirst || (isDue() && !document.hidden && !find('dialog[open]'))) {
+      const before = find('#problem').firstChild;
+      try {
+        await refresh();
+        view.classList.remove('stale');
+      } catch (error) {
+        view.classList.add('stale');
+        if (view.isConnected) report(error);
+      }
+      // A problem that is still there has been reported anew.
+      before?.remove();
+    }
+    await pause(interval);
+  }
+}
+
+/** @param {HTMLElement} view */
+function loginView(view) {
+  fill(
+    view,
+    el(
+      'div.login',
+      heading('Log in'),
+      form(
+        async values => {
+          localStorage.session = (await call('login', values)).token;
+          show();
+        },
+        page.login === 'user' && field('User', 'user', { autocomplete: 'username' }),
+        field('Password', 'password', {
+          type: 'password',
+          autocomplete: 'current-password',
+        }),
+        el('button.primary', 'Log in'),
+      ),
+    ),
+  );
+  find('input').focus();
+}
+
+function forgetSession() {
+  delete localStorage.session;
+  showHealth([]);
+  show();
+}
+
+/** @param {string} target */
+function go(target) {
+  if (target !== location.hash) history.pushState(null, '', target);
+  show();
+}
+
+// Each view gets a new <main>. Work for a view ends when its element has left the document.
+async function show() {
+  const [path, query] = location.hash.slice(1).split('?');
+  const name = views.has(path) ? path : 'topics';
+  const fields = Object.fromEntries(new URLSearchParams(query));
+  const section = name === 'group' ? 'groups' : clusterViews.includes(name) ? 'brokers' : name;
+  const view = el('main');
+  closeDialog();
+  report(null);
+  find('main').replaceWith(view);
+  document.title = visible(`${fields.topic ?? fields.name ?? name} · Apus`);
+  fill(
+    find('header'),
+    el('b', 'Apus'),
+    !mustLogIn() && [
+      tabs(sections, fields.topic ? 'topics' : section),
+      !isWritable && badge('read-only', 'note.wide'),
+      page.login && button('Log out', () => call('logout').then(forgetSession, report)),
+      el('button.wide', { onclick: help, ariaLabel: 'Keys' }, '?'),
+    ],
+  );
+  try {
+    await (mustLogIn() ? loginView : views.get(name))(view, fields);
+  } catch (error) {
+    view.classList.add('stale');
+    if (view.isConnected) report(error);
+  }
+}
+
+/** @param {number} step */
+function moveFocus(step) {
+  const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll('main tbody tr')]);
+  rows[Math.max(rows.indexOf(document.activeElement.closest('tr')) + step, 0)]?.focus();
+}
+
+/** @type {Record<string, [meaning: string, perform: () => void]>} */
+const keys = {
+  '/': [
+    'Search or filter',
+    () => {
+      find('[type=search]')?.focus();
+      find('[type=search]')?.select();
+    },
+  ],
+  j: ['Next row', () => moveFocus(1)],
+  k: ['Previous row', () => moveFocus(-1)],
+  Enter: ['Open the row', () => find('tr:focus :is(a, button)')?.click()],
+  u: ['Back', () => history.back()],
+  f: ['Follow new messages', () => find('#live')?.click()],
+  ...Object.fromEntries(
+    sections.map(name => [name[0], [`Go to ${name}`, () => go(address(name))]]),
+  ),
+  Escape: ['Leave a field or a dialog', () => find(':focus')?.blur()],
+  '?': ['This list', help],
+};
+
+function help() {
+  dialog(
+    'Keys',
+    table(Object.entries(keys), {
+      Key: ([key]) => el('kbd', key),
+      Does: ([, [does]]) => does,
+    }),
+  );
+}
+
+addEventListener('keydown', event => {
+  const [key, target] = [event.key, /** @type {HTMLInputElement} */ (event.target)];
+  if (!keys[key] || event.ctrlKey || event.metaKey || event.altKey || find('dialog[open]'))
+    return;
+  if (target.matches('input:not(#live)') && key !== 'Escape') {
+    if (key === 'Enter' && !target.form) moveFocus(1);
+  } else if (key !== 'Enter' || target.matches('tr')) {
+    event.preventDefault();
+    keys[key][1]();
+  }
+});
+addEventListener('hashchange', show);
+show();
+watchHealth();

@@ -1,0 +1,171 @@
+// Kafka's encoding of the requests that the page sends.
+
+const utf8 = new TextDecoder();
+
+// A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
+// 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
+const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
+/** @param {object} fields */
+const perPartition = fields => [{ name: text, partitions: [{ index: i32, ...fields }] }];
+const outcome = { error: i16, message: text };
+const setting = { name: text, value: text, readOnly: i8, source: i8, sensitive: i8 };
+const assignment = { topics: [{ idHigh: i64, idLow: i64, name: text, partitions: [i32] }] };
+
+const voter = { id: i32, diskHigh: i64, diskLow: i64, end: i64, fetched: i64, caughtUp: i64 };
+
+/** @type {Record<string, [version: number, request: Layout, response: object]>} */
+const apis = {
+  Metadata: [9, { topics: [{ name: text }], create: i8, clusterRights: i8, topicRights: i8 }, {
+    brokers: [{ id: i32, host: text, port: i32, rack: text }], cluster: text, controller: i32,
+    topics: [{ error: i16, name: text, internal: i8, partitions: [{
+      error: i16, index: i32, leader: i32, epoch: i32,
+      replicas: [i32], isr: [i32], offline: [i32] }], rights: i32 }], rights: i32 }],
+  ListOffsets: [6,
+    { replica: i32, isolation: i8, topics: perPartition({ epoch: i32, time: i64 }) },
+    { topics: perPartition({ error: i16, time: i64, offset: i64, epoch: i32 }) }],
+  OffsetFetch: [8, { groups: [{ name: text, topics: [{}] }], stable: i8 }, { groups: [{
+    name: text, topics: perPartition({ offset: i64, epoch: i32, note: text, error: i16 }),
+    error: i16 }] }],
+  ListGroups: [5, { states: [text], types: [text] },
+    { error: i16, groups: [{ name: text, protocol: text, state: text, type: text }] }],
+  DescribeGroups: [5, { names: [text], rights: i8 }, { groups: [{
+    error: i16, name: text, state: text, protocol: text, assignor: text,
+    members: [{ id: text, instance: text, client: text, host: text, wants: blob, has: blob }],
+    rights: i32 }] }],
+  ConsumerGroupDescribe: [0, { names: [text], rights: i8 }, { groups: [{
+    ...outcome, name: text, state: text, epoch: i32, targetEpoch: i32, assignor: text,
+    members: [{ id: text, instance: text, rack: text, epoch: i32, client: text, host: text,
+      wants: [text], pattern: text, has: assignment, target: assignment }], rights: i32 }] }],
+  DescribeConfigs: [4,
+    { owners: [{ type: i8, name: text, keys: [text] }], synonyms: i8, meanings: i8 },
+    { results: [{ ...outcome, type: i8, name: text, settings: [{ ...setting,
+      synonyms: [{ name: text, value: text, source: i8 }], type: i8, meaning: text }] }] }],
+  DescribeLogDirs: [4, { topics: [{ name: text, partitions: [i32] }] }, {
+    error: i16, directories: [{ error: i16, path: text,
+      topics: perPartition({ size: i64, lag: i64, future: i8 }), total: i64, free: i64 }] }],
+  DescribeQuorum: [2, { topics: perPartition({}) }, { ...outcome,
+    topics: perPartition({ ...outcome, leader: i32, epoch: i32, committed: i64,
+      voters: [voter], observers: [voter] }),
+    nodes: [{ id: i32, listeners: [{ name: text, host: text, port: i16 }] }] }],
+  DescribeAcls: [2, { type: i8, name: text, pattern: i8, principal: text, host: text,
+    operation: i8, permission: i8 }, { ...outcome, resources: [{ type: i8, name: text, pattern: i8,
+      acls: [{ principal: text, host: text, operation: i8, permission: i8 }] }] }],
+  ListTransactions: [0, { states: [text], producers: [i64] },
+    { error: i16, unknown: [text], transactions: [{ name: text, producer: i64, state: text }] }],
+  DescribeTransactions: [0, { names: [text] }, { transactions: [{
+    error: i16, name: text, state: text, timeout: i32, began: i64, producer: i64, epoch: i16,
+    topics: [{ name: text, partitions: [i32] }] }] }],
+  ListPartitionReassignments: [0, { timeout: i32, topics: [{}] },
+    { ...outcome, topics: perPartition({ replicas: [i32], adding: [i32], removing: [i32] }) }],
+  CreateTopics: [5, {
+    topics: [{ name: text, count: i32, replicas: i16, places: [{}], settings: [{}] }],
+    timeout: i32, dryRun: i8 },
+    { results: [{ name: text, ...outcome, count: i32, replicas: i16, settings: [setting] }] }],
+  DeleteTopics: [5, { names: [text], timeout: i32 }, { results: [{ name: text, ...outcome }] }],
+  CreatePartitions: [2,
+    { topics: [{ name: text, count: i32, places: [{}] }], timeout: i32, dryRun: i8 },
+    { results: [{ name: text, ...outcome }] }],
+  IncrementalAlterConfigs: [1, {
+    owners: [{ type: i8, name: text, settings: [{ name: text, unset: i8, value: text }] }],
+    dryRun: i8 }, { results: [{ ...outcome, type: i8, name: text }] }],
+  OffsetCommit: [8, { group: text, generation: i32, member: text, instance: text,
+    topics: perPartition({ offset: i64, epoch: i32, note: text }) },
+    { topics: perPartition({ error: i16 }) }],
+  DeleteGroups: [2, { names: [text] }, { results: [{ name: text, error: i16 }] }],
+};
+
+/**
+ * What is left out is 0 or null.
+ * @param {Layout} layout
+ * @param {Decoded} value
+ * @param {number[]} out
+ */
+function encode(layout, value, out) {
+  if (typeof layout === 'number') {
+    const number = BigInt(value ?? 0);
+    if (BigInt.asIntN(8 * layout, number) !== number) throw Error(`${value} is too large.`);
+    for (let byte = layout; byte--;) out.push(Number(number >> BigInt(8 * byte) & 255n));
+  } else if (value == null) {
+    out.push(0);
+  } else if (layout === text || Array.isArray(layout)) {
+    const items = layout === text ? new TextEncoder().encode(value) : value;
+    let length = items.length + 1;
+    for (; length > 127; length >>= 7) out.push(length & 127 | 128);
+    out.push(length);
+    for (const item of items) {
+      if (Array.isArray(layout)) encode(layout[0], item, out);
+      else out.push(item);
+    }
+  } else {
+    for (const [name, part] of Object.entries(layout)) encode(part, value[name], out);
+    out.push(0);
+  }
+  return out;
+}
+
+/** @param {Layout} whole @param {ArrayBuffer} buffer */
+function decode(whole, buffer) {
+  const view = new DataView(buffer);
+  let position = 0;
+  /** @param {number} count */
+  const take = count => (position += count) - count;
+  /** @returns {number} */
+  function varint() {
+    const byte = view.getUint8(position++);
+    return byte < 128 ? byte : byte - 128 + 128 * varint();
+  }
+  /** @param {Layout} layout @returns {Decoded} */
+  function read(layout) {
+    switch (layout) {
+      case i8: return view.getInt8(take(1));
+      case i16: return view.getInt16(take(2));
+      case i32: return view.getInt32(take(4));
+      case i64: return view.getBigInt64(take(8));
+      case text: case blob: {
+        const length = varint() - 1;
+        if (length < 0) return null;
+        const bytes = new Uint8Array(buffer, take(length), length);
+        return layout === text ? utf8.decode(bytes) : bytes;
+      }
+    }
+    if (Array.isArray(layout)) {
+      const items = [];
+      for (let left = varint() - 1; left > 0; left--) items.push(read(layout[0]));
+      return items;
+    }
+    /** @type {Decoded} */
+    const fields = {};
+    for (const name in /** @type {object} */ (layout)) {
+      fields[name] = read(/** @type {Decoded} */ (layout)[name]);
+    }
+    for (let tagged = varint(); tagged > 0; tagged--) {
+      varint();
+      take(varint());
+    }
+    return fields;
+  }
+  return read(whole);
+}
+
+/**
+ * The assignment of a member of a classic group. Any client writes it, so it may be malformed.
+ * @param {Uint8Array} bytes
+ * @returns {Partition[]}
+ */
+function decodeAssignment(bytes) {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const partitions = [];
+  let position = 2;
+  const next = () => view.getInt32((position += 4) - 4);
+  try {
+    for (let topics = next(); topics > 0; topics--) {
+      const start = position + 2;
+      position = start + view.getUint16(position);
+      const topic = utf8.decode(bytes.subarray(start, position));
+      for (let left = next(); left > 0; left--) partitions.push({ topic, index: next() });
+    }
+  } catch {
+    return [];
+  }
+  return partitions;
+}

@@ -1,0 +1,90 @@
+// Types that the script's JSDoc comments name. This file is for the type checker, and is not embedded.
+
+/** The layout of a part of a Kafka message; see protocol.js. */
+type Layout = number | string | Layout[] | { [field: string]: Layout };
+/** A decoded part of a Kafka message. Its layout in protocol.js says which fields it has. */
+type Decoded = any;
+/** What `el` and `fill` take: elements, text, numbers, lists of these, and nothing. */
+type Content = unknown;
+/** The fields of an address or of a form. */
+type Fields = Record<string, string>;
+
+interface Partition {
+  topic: string;
+  index: number;
+  /** Negative if it has none. */
+  leader?: number;
+  replicas?: number[];
+  isr?: number[];
+  /** These are undefined while they are not known. */
+  start?: bigint;
+  end?: bigint;
+  size?: bigint;
+  /** The first offset at or after a time; negative if there is none. */
+  atTime?: bigint;
+}
+
+interface Topic {
+  name: string;
+  error: number;
+  internal: number;
+  partitions: Partition[];
+}
+
+interface Cluster {
+  cluster: string;
+  brokers: { id: number; host: string; port: number; rack: string | null }[];
+  topics: Topic[];
+}
+
+interface Member {
+  id: string;
+  instance: string | null;
+  client: string;
+  host: string;
+  assigned: Partition[];
+}
+
+/** A partition that a group reads, or has read. */
+interface Progress extends Partition {
+  /** Undefined if nothing is committed. */
+  offset?: bigint;
+  lag?: bigint;
+  member?: Member;
+}
+
+interface Group {
+  name: string;
+  state: string;
+  type: string;
+  protocol: string;
+  coordinator: number;
+  error?: number;
+  /** The topics with committed offsets. */
+  topics: { name: string; partitions: Progress[] }[];
+  /** Undefined if the coordinator did not describe the group. */
+  members?: Member[];
+  progress?: Progress[];
+  lag?: bigint;
+  lags?: Samples;
+}
+
+/** A key, a value or a part of a header: its full size, and its beginning in Base64. */
+type Part = { size: string; data: string } | null;
+
+interface Message extends Partition {
+  offset: bigint;
+  time: bigint;
+  transaction: 'aborted' | 'pending' | null;
+  key: Part;
+  value: Part;
+  headers: [Part, Part][];
+}
+
+interface Finding {
+  severity: 'problem' | 'warning';
+  label: string;
+  subject: string;
+  sentence: string;
+  topics: string[];
+}

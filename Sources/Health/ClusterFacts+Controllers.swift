@@ -1,0 +1,49 @@
+internal import ApusPrimitives
+
+extension ClusterFacts {
+    /// Milliseconds without a fetch.
+    private static let silence: Int64 = 5000
+
+    var controllerFindings: [Finding] {
+        if hasController { return voters.compactMap(finding) }
+        return [
+            Finding(
+                label: "no controller", subject: "Controllers",
+                sentence: "the controllers have no leader; apus quorum status says more")
+        ]
+    }
+
+    private func finding(about voter: QuorumMember) -> Finding? {
+        let subject = "Controller \(voter.id)"
+        if voter.hasFetched, voter.sinceFetch ?? 0 <= Self.silence {
+            return voter.unrecordedAddress.map {
+                Finding(
+                    label: "new address", subject: subject,
+                    sentence: "the address of controller \(voter.id), \($0), is not recorded yet; "
+                        + "wait before you stop a controller")
+            }
+        }
+        // The same node with another directory id.
+        if observers.contains(where: { $0.id == voter.id && $0.sinceFetch ?? .max <= Self.silence })
+        {
+            return Finding(
+                label: "no vote", subject: subject,
+                sentence: "controller \(voter.id) has a new disk and no vote; give it one with "
+                    + "apus quorum remove, then apus quorum add")
+        }
+        return Finding(
+            label: "silent", subject: subject,
+            sentence:
+                "controller \(voter.id) is silent; start it, or remove it with apus quorum remove")
+    }
+
+    var coordinatorFindings: [Finding] {
+        Dictionary(grouping: unloaded, by: \.broker).sorted { $0.key < $1.key }.map {
+            Finding(
+                label: "loading", subject: "Broker \($0.key)",
+                sentence: "the coordinator on broker \($0.key) has not loaded "
+                    + "\($0.value.map(\.partition).firstFew); if that lasts, the broker's log says why"
+            )
+        }
+    }
+}

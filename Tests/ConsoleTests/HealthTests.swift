@@ -1,0 +1,98 @@
+internal import ApusHealth
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSecurity
+internal import ApusWireProtocol
+internal import Synchronization
+internal import Testing
+
+@testable internal import ApusConsole
+
+@Suite("The health check")
+struct HealthTests {
+    private func findings(_ fixture: Fixture) throws -> [String] {
+        let reply = try JSONValue(try #require(fixture.send("POST /health")).body)
+        return try #require(reply["findings"]?.elements).map { finding in
+            ["severity", "label", "subject"].compactMap { finding[$0]?.text }.joined(separator: "|")
+        }
+    }
+
+    private func metadata(brokers: [Int32]) -> MetadataResponse {
+        var response = MetadataResponse()
+        for id in brokers {
+            response.brokers.append(.init())
+            response.brokers[response.brokers.count - 1].nodeId = id
+        }
+        return response
+    }
+
+    @Test("a cluster without a controller needs care, though every broker responds")
+    func noController() throws {
+        let fixture = Fixture()
+        fixture.broker.respond(with: metadata(brokers: [1]))
+        #expect(try findings(fixture) == [])
+        var quorum = DescribeQuorumResponse()
+        quorum.topics = [.init()]
+        quorum.topics[0].partitions = [.init()]
+        quorum.topics[0].partitions[0].errorCode = ErrorCode.notLeaderOrFollower.rawValue
+        fixture.broker.respond(with: quorum)
+        #expect(try findings(fixture) == ["problem|no controller|Controllers"])
+    }
+
+    @Test("a broker that does not respond is a problem, and one that may not be checked a warning")
+    func brokers() throws {
+        let fixture = Fixture()
+        fixture.broker.respond(with: metadata(brokers: [1, 8]))
+        var refused = DescribeLogDirsResponse()
+        refused.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
+        fixture.broker.respond(with: refused)
+        #expect(
+            try findings(fixture) == ["problem|no response|Broker 8", "warning|not checked|Broker 1"]
+        )
+    }
+
+    @Test("every request carries the user's rights, and a path stays text")
+    func rights() throws {
+        var fixture = Fixture { $0.needsUserLogin = true }
+        #expect(fixture.send("POST /health")?.status == .unauthorized)
+        #expect(fixture.logIn("hers") == .ok)
+        fixture.broker.respond(with: metadata(brokers: [1]))
+        var directories = DescribeLogDirsResponse()
+        directories.results = [.init()]
+        directories.results[0].errorCode = ErrorCode.kafkaStorageError.rawValue
+        directories.results[0].logDir = "/a\"\\\n"
+        fixture.broker.respond(with: directories)
+        let reply = try JSONValue(try #require(fixture.send("POST /health")).body)
+        let sentence = reply["findings"]?.elements?.first?["sentence"]?.text
+        #expect(sentence?.hasPrefix("/a\"\\\n of broker 1 is offline") == true)
+        #expect(fixture.broker.asked.withLock { $0.map(\.user) } == Array(repeating: "ada", count: 5))
+    }
+
+    @Test(
+        "a silent voter that fetches under another directory id has a new disk",
+        arguments: [(100, "has a new disk"), (60_000, "is silent")])
+    func newDisk(sinceFetch: Int, words: String) {
+        var facts = ClusterFacts()
+        facts.voters = [.init(BrokerID(3), hasFetched: true, sinceFetch: 90_000)]
+        facts.observers = [.init(BrokerID(3), hasFetched: true, sinceFetch: Int64(sinceFetch))]
+        #expect(facts.findings.count == 1 && facts.findings[0].sentence.contains(words))
+    }
+
+    @Test("partitions are counted by state, and a nearly full disk is a warning after them")
+    func partitions() {
+        var facts = ClusterFacts()
+        for free: Int64 in [9, 10] {
+            var directory = ClusterFacts.Directory("/d", of: BrokerID(1))
+            (directory.freeBytes, directory.totalBytes) = (free, 100)
+            facts.directories.append(directory)
+        }
+        for (topic, inSync) in [("a", 3), ("b", 2), ("b", 1), ("c", 0), ("d", 2)] {
+            facts.addPartition(of: topic, hasLeader: inSync > 0, replicas: 3, inSync: inSync)
+        }
+        #expect(facts.findings.map(\.topics) == [["c"], ["b", "d"], []])
+        #expect(facts.findings.map(\.severity) == [.problem, .problem, .warning])
+        #expect(
+            facts.findings[1].sentence
+                == "3 partitions under-replicated; start with apus topic describe b")
+    }
+}

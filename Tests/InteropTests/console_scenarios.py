@@ -1,0 +1,201 @@
+"""More scenarios for console.py: finding messages, and what the console says of groups and nodes."""
+
+import csv
+import json
+import signal
+import struct
+import tempfile
+from datetime import UTC, datetime
+from pathlib import Path
+
+from cases.security import allow
+from confluent_kafka import Producer
+from confluent_kafka.admin import AclOperation, ResourceType
+from harness import require
+from kafka import KafkaAdminClient
+from kafka import TopicPartition as Partition
+
+
+def a_list_starts_at_an_offset_a_time_or_a_partition(stage, page):
+    page.open(stage.url + "#messages?topic=orders")
+    page.sees("50 messages")
+    page.type("/", "Tab", "1", "Tab", "38", "Enter")
+    page.sees("\n2 messages")
+    assert page.column(4) == ["order-115", "order-118"]
+    time = datetime.fromtimestamp(stage.start + 20, UTC).strftime("%F %T")
+    page.open(f"{stage.url}#messages?topic=orders&from={time}")
+    page.sees("50 messages", "oldest first")
+    stage.look("start-at")
+    page.choose("Newer")
+    page.sees("100 messages")
+    assert page.column(4) == [f"order-{n}" for n in range(20, 120)]
+    for fields, text in {
+        "from=1h&search=$.customer.tier=3": "12 messages",
+        "from=1s": "\n0 messages",
+        "from=earliest&partition=2": "40 messages",
+        "partition=0": "40 messages",
+        "partition=3": "There is no partition 3",
+        "from=2026-02-30": "Start at earliest, an offset",
+    }.items():
+        page.open(f"{stage.url}#messages?topic=orders&{fields}")
+        page.sees(text)
+
+
+def a_search_says_what_it_understands(stage, page):
+    stage.produce("payments", [json.dumps({"name": "Müller"}), "other"])
+    page.open(stage.url + "#messages?topic=payments")
+    page.sees("2 messages")
+    page.type("/", "müller", "Enter")
+    page.sees("Finds the text “müller” anywhere", "\n1 message")
+    page.type("/", "$.amount>3", "Enter")
+    page.sees("does not understand $.amount>3")
+    assert "No messages found" not in page.value("document.body.innerText")
+    stage.look("unknown-filter")
+
+
+def binary_values_are_explained(stage, page):
+    avro = b"\0" + struct.pack(">i", 17) + b"\x0aAlice\x54\x0cBerlin\xff"
+    stage.produce("payments", [avro, struct.pack(">i", -42), struct.pack(">q", 2**53 + 1)])
+    page.open(stage.url + "#messages?topic=payments")
+    page.sees("schema id 17 AliceT Berlin", "int32 -42", f"int64 {2**53 + 1}")
+    stage.look("binary")
+    page.open(stage.url + "#message?topic=payments&partition=0&offset=0")
+    page.sees("schema id\n17", "000000  00 00 00 00 11 0a 41")
+    stage.look("binary-message")
+
+
+def transactions_are_listed_and_their_messages_marked(stage, page):
+    producer = Producer({**stage.client, "transactional.id": "till-1"})
+    producer.init_transactions()
+    ends = {"kept": producer.commit_transaction, "dropped": producer.abort_transaction}
+    for value in ("kept", "dropped", "kept", "open"):
+        producer.begin_transaction()
+        producer.produce("payments", value, partition=0)
+        producer.flush()
+        if value in ends:
+            ends[value]()
+    page.open(stage.url + "#messages?topic=payments&from=earliest")
+    page.sees("4 messages")
+    assert page.column(5) == ["kept", "aborted dropped", "kept", "pending open"]
+    stage.look("aborted")
+    page.choose("2")
+    page.sees("Its transaction was aborted")
+    page.type("b")
+    page.choose("Transactions")
+    page.sees("till-1\tOngoing", "payments: 0")
+    stage.look("transactions")
+    producer.commit_transaction()
+    page.sees("till-1\tCompleteCommit")
+
+
+def messages_are_exported_whole_and_stay_text(stage, page):
+    def export(keys, name):
+        page.choose("Export")
+        page.type(keys, "Tab", "Enter")
+        require("the download", True, (Path(folder) / name).exists)
+        return (Path(folder) / name).open(newline="", encoding="utf-8")
+
+    texts = ["=1+1", " @SUM(A1)", 'a,"b"\nc', "x" * 5000]
+    stage.produce("payments", [*texts, b"\xff\x00"])
+    with tempfile.TemporaryDirectory() as folder:
+        page.send("Browser.setDownloadBehavior", behavior="allow", downloadPath=folder)
+        page.open(stage.url + "#messages?topic=payments")
+        with export("J", "payments.jsonl") as file:
+            assert [json.loads(line)["value"] for line in file] == [*texts, {"base64": "/wA="}]
+        with export("C", "payments.csv") as file:
+            values = [row["value"] for row in csv.DictReader(file)]
+        assert values == ["'=1+1", "' @SUM(A1)", *texts[2:], '{"base64":"/wA="}']
+        page.open(stage.url + "#messages?topic=orders&search=$.customer.tier=3")
+        with export("J", "orders.jsonl") as file:
+            found = {m["key"]: m["headers"] for m in map(json.loads, file)}
+        assert found == {f"order-{n}": [["trace", f"t{n}x"]] for n in range(3, 120, 10)}
+
+
+def a_message_is_produced_with_headers(stage, page):
+    page.open(stage.url + "#messages?topic=payments")
+    page.choose("Produce")
+    page.type("k", "Tab", "v", "Tab", "trace=a=b", "Enter", "empty=", "Tab", "2")
+    page.sees("--header=trace=a=b --header=empty= --partition 2")
+    stage.look("produce")
+    page.type("Enter")
+    page.sees("payments / 2 / 0", "trace\ta=b\nempty")
+
+
+def partitions_without_a_commit_count_as_lag(stage, page):
+    for protocol in ("classic", "consumer"):
+        stage.commit(protocol, 40)
+        with stage.consumer(protocol, protocol) as consumer:
+            consumer.subscribe(["orders"])
+            require("partitions", 3, lambda c=consumer: (c.poll(0.1), len(c.assignment()))[1])
+            page.open(f"{stage.url}#group?name={protocol}")
+            page.sees("Lag\n80", "orders-1\tno commit\t40\t40", "orders: 0, 1, 2")
+            stage.look("group")
+            page.open(f"{stage.url}#groups?topic=orders")
+            page.sees(f"{protocol}\tStable\torders\t80")
+    page.open(f"{stage.url}#groups?topic=payments")
+    page.sees("No groups.")
+    page.type("t")
+    page.sees("0/s")
+    stage.produce("payments", ["more"] * 900)
+    page.wait("/[1-9]\\d+\\/s/.test(document.body.innerText)")
+    stage.look("rates")
+
+
+def controllers_and_reassignments_are_shown(stage, page):
+    page.type("b")
+    page.sees("No problems found")
+    page.choose("Controllers")
+    page.sees("High watermark")
+    assert sorted(page.column(2)) == ["leader", "voter", "voter"]
+    stage.look("controllers")
+    page.choose("ACLs")
+    page.sees("no authorizer")
+    page.choose("Reassignments")
+    page.sees("No reassignments")
+    # A move to a broker that is down stays under way.
+    led = stage.admin.list_topics("orders").topics["orders"].partitions.values()
+    index = next(p.id for p in led if p.leader == 1)
+    stage.brokers[2].stop()
+    admin = KafkaAdminClient(bootstrap_servers=stage.brokers[0].address)
+    admin.alter_partition_reassignments({Partition("orders", index): [3]})
+    admin.close()
+    page.sees(f"orders-{index}\t3, 1\t3\t1\t– of ", " problems: ")
+    stage.look("reassignments")
+    stage.brokers[2].start()
+    page.sees("No reassignments")
+
+
+def acls_are_listed_for_those_who_may_describe_the_cluster(stage, page):
+    page.sees("User")
+    page.type("alice", "Tab", "hers", "Enter")
+    page.sees("0 of 0 topics")
+    for view in ("acls", "controllers", "reassignments"):
+        page.open(f"{stage.url}#{view}")
+        page.sees("CLUSTER_AUTHORIZATION_FAILED")
+    allow(stage.admin, "alice", AclOperation.DESCRIBE, ResourceType.BROKER, "kafka-cluster")
+    allow(stage.admin, "bob", AclOperation.READ, ResourceType.TOPIC, "orders")
+    page.choose("ACLs")
+    page.sees("User:alice\tallow\tDescribe\tCluster", "User:bob\tallow\tRead\tTopic orders")
+    stage.look("acls")
+
+
+def lost_coordinators_are_named(stage, page):
+    for n in range(9):
+        stage.commit(f"group-{n}", 10)
+    page.type("g")
+    page.sees("9 of 9 groups")
+    # Brokers that hang are worse than dead ones: nothing refuses a connection.
+    for broker in stage.brokers[1:]:
+        broker.process.send_signal(signal.SIGSTOP)
+    try:
+        page.open(stage.url + "#groups")
+        page.sees("Loading…")
+        page.sees("Some groups may be missing: broker 2, broker 3 could not be asked")
+        page.sees("the controllers have no leader")
+        stage.look("lost-coordinators")
+    finally:
+        for broker in stage.brokers[1:]:
+            broker.process.send_signal(signal.SIGCONT)
+    page.sees("9 of 9 groups")
+    page.type("b")
+    page.sees("No problems found")
