@@ -107,6 +107,15 @@ struct ContainerSettingsTests {
         #expect(try fixture.load().configuration.logDirectories == ["/other"])
     }
 
+    @Test("two variables turn the console on, and it has no address without a password")
+    func console() throws {
+        let listener = "KAFKA_CONSOLE_LISTENER=0.0.0.0:9080"
+        #expect(try ContainerFixture([listener]).problems.count == 1)
+        let fixture = try ContainerFixture([listener, "KAFKA_CONSOLE_PASSWORD=hush"])
+        let (configuration, warnings) = try fixture.load()
+        #expect(configuration.addresses.console?.port == 9080 && warnings == [])
+    }
+
     @Test("key stores and their passwords come from the secrets")
     func secrets() throws {
         let fixture = try ContainerFixture([
