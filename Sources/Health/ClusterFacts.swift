@@ -57,8 +57,9 @@ package struct ClusterFacts: Sendable {
     package init() {}
 
     /// Call it for each partition, topic by topic.
-    package mutating func addPartition(of topic: String, hasLeader: Bool, replicas: Int, inSync: Int)
-    {
+    package mutating func addPartition(
+        of topic: String, hasLeader: Bool, replicas: Int, inSync: Int
+    ) {
         if !hasLeader {
             offline.add(topic)
         } else if inSync < replicas {

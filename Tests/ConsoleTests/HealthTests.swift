@@ -47,7 +47,9 @@ struct HealthTests {
         refused.errorCode = ErrorCode.clusterAuthorizationFailed.rawValue
         fixture.broker.respond(with: refused)
         #expect(
-            try findings(fixture) == ["problem|no response|Broker 8", "warning|not checked|Broker 1"]
+            try findings(fixture) == [
+                "problem|no response|Broker 8", "warning|not checked|Broker 1",
+            ]
         )
     }
 
@@ -65,7 +67,8 @@ struct HealthTests {
         let reply = try JSONValue(try #require(fixture.send("POST /health")).body)
         let sentence = reply["findings"]?.elements?.first?["sentence"]?.text
         #expect(sentence?.hasPrefix("/a\"\\\n of broker 1 is offline") == true)
-        #expect(fixture.broker.asked.withLock { $0.map(\.user) } == Array(repeating: "ada", count: 5))
+        #expect(
+            fixture.broker.asked.withLock { $0.map(\.user) } == Array(repeating: "ada", count: 5))
     }
 
     @Test(

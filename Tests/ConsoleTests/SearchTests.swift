@@ -77,7 +77,8 @@ struct SearchTests {
     @Test("the page is told how each term was understood")
     func meanings() throws {
         let search = #"user:42 key:"a b" $."a>b"=1"#
-        let reply = try #require(fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#)))
+        let reply = try #require(
+            fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#)))
         #expect(
             try JSONValue(reply.body)["terms"]?.elements?.map(\.text) == [
                 "the text “user:42” anywhere", "“a b” in the key", "a JSON member a>b that is “1”",
@@ -105,7 +106,7 @@ struct SearchTests {
     func transactions() throws {
         func batch(at offset: Int64, of producer: Int64) throws -> [UInt8] {
             var builder = RecordBatchBuilder(
-                baseOffset: Offset(offset), 
+                baseOffset: Offset(offset),
                 producer: .init(id: ProducerID(producer), epoch: ProducerEpoch(0), baseSequence: 0),
                 isTransactional: true)
             builder.append(timestamp: Timestamp(1), key: nil, value: nil)

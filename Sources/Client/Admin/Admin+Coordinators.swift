@@ -37,7 +37,9 @@ extension Admin {
         }
         let probe = CoordinatorProbe(topic: name, partitionCount: partitions.count)
         return try await askBrokers { share -> Outcome<[(BrokerID, TopicPartition)]> in
-            let led = partitions.filter { $0.leader == share.broker }.compactMap { probe.ids[$0.index] }
+            let led = partitions.filter { $0.leader == share.broker }.compactMap {
+                probe.ids[$0.index]
+            }
             if led.isEmpty { return .success([]) }
             // Without a response there is nothing to report, and no reason to retry.
             let responses = (try? await describe(led, share.connection)) ?? []

@@ -29,7 +29,8 @@ extension ClusterSession {
         ends: [TopicPartition: Offset?]
     ) async -> [String: Int64?] {
         guard let committed = try? await admin.committedOffsets(of: group) else { return [:] }
-        let all = description.map { GroupProgress.partitions($0, committed) } ?? Array(committed.keys)
+        let all =
+            description.map { GroupProgress.partitions($0, committed) } ?? Array(committed.keys)
         return Dictionary(grouping: all, by: \.topic).mapValues { partitions in
             partitions.total {
                 Offset.count(from: committed[$0]?.offset ?? starts[$0] ?? nil, to: ends[$0] ?? nil)
