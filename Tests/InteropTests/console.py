@@ -401,7 +401,7 @@ SCENARIOS = {
     more.a_message_is_produced_with_headers: ([1], WRITABLE),
     more.partitions_without_a_commit_count_as_lag: ([3], {}),
     more.controllers_and_reassignments_are_shown: ([3], {}),
-    more.acls_are_listed_for_those_who_may_describe_the_cluster: ([1], CLOSED),
+    more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
     more.lost_coordinators_are_named: ([3], {}),
 }
 
