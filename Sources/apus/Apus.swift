@@ -42,6 +42,7 @@ enum Apus {
         [
             ("cluster", ClusterStatus.self), ("produce", ProduceCommand.self),
             ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
+            ("backup", BackupCommand.self), ("restore", RestoreCommand.self),
         ]
     }
 
@@ -134,6 +135,8 @@ enum Apus {
           acl list|add|remove              access control lists
           quota list|set|unset             client quotas
         Files
+          backup DIRECTORY                 copies a running cluster, or what is new
+          restore DIRECTORY                restores a backup into an empty cluster
           log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.

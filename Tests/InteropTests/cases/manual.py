@@ -35,6 +35,7 @@ PAGES = {
     "docs/security.md": "",
     "docs/monitoring.md": "",
     "docs/command-line.md": BROKER,
+    "docs/backup.md": BROKER,
     "docs/console.md": "",
     "docs/compatibility.md": BROKER,
 }

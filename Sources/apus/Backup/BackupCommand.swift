@@ -1,0 +1,77 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+/// `apus backup`: copies a running cluster into a directory.
+struct BackupCommand: ClusterCommand {
+    static let help = """
+        usage: apus backup DIRECTORY [OPTION]...
+
+        Copies a running cluster: topics, settings, ACLs, quotas, committed records and
+        group offsets. Every transaction is in the backup as a whole or not at all.
+        Run it again to copy what is new and drop what the cluster has deleted. If it
+        fails or is killed, the directory still holds the last backup.
+        --timeout applies to each request.
+
+          --full                  copies all records again
+          --transaction-wait T    how long to wait for an open transaction; default 16m
+
+          $ apus backup /mnt/backups/kafka
+
+        """
+
+    static let options = [Option("--full"), Option("--transaction-wait", "T")]
+
+    private let path: String
+    private let isFull: Bool
+    private let transactionWait: Int64
+
+    init(_ options: Options) throws(UsageError) {
+        path = try options.directory()
+        isFull = options.has("--full")
+        // A minute more than the default of transaction.max.timeout.ms.
+        transactionWait = try options.timeSpan("--transaction-wait") ?? 16 * 60_000
+    }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        do {
+            let directory = try ClusterBackupDirectory(writing: path, session.shell.files)
+            defer { withExtendedLifetime(directory) {} }
+            let (backup, copied) = try await BackupRun.run(
+                into: directory, isFull: isFull, transactionWait: transactionWait, session)
+            write(backup, copied: Int64(copied), session)
+            return .success
+        } catch let error as FileError {
+            session.note("\(error)")
+            return .io
+        }
+    }
+
+    private func write(_ backup: ClusterBackup, copied: Int64, _ session: ClusterSession) {
+        let total = backup.files.reduce(0) { $0 + Int64($1.size) }
+        let (topics, secrets) = (backup.userTopics.count, backup.settings.secrets)
+        guard session.usesJSON else {
+            let sizes = [copied, total].map { Cell.bytes($0).shown(isHuman: true) }
+            session.output.write(
+                "\(topics.counted("topic")) backed up: \(sizes[0]) copied, \(sizes[1]) in all\n")
+            if secrets.isEmpty { return }
+            return session.output.write(
+                "\(secrets.count.counted("secret")) left out; apus restore --check lists them\n")
+        }
+        var object = JSONObject(session.output)
+        object.add("time", backup.time.rawValue)
+        object.add("topics", Int64(topics))
+        object.add("copiedBytes", copied)
+        object.add("bytes", total)
+        object.add("secrets", Int64(secrets.count))
+        object.end()
+    }
+}
+
+extension Options {
+    /// The only operand, the directory of a backup.
+    func directory() throws(UsageError) -> String {
+        let path = try operand("directory")
+        if path.isEmpty { throw UsageError(reason: "which directory?") }
+        return path
+    }
+}

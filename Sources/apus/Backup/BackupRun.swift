@@ -1,0 +1,178 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+/// One run of `apus backup`: updates a manifest and its files, and commits them at the end.
+///
+/// An attempt has four steps:
+///
+/// 1. List the topics, and copy their records up to the last stable offsets. This may take hours.
+/// 2. Take `LogSamples`.
+/// 3. Copy up to the last sample, which waits for the transactions that are open in it.
+/// 4. Ask `TransactionCut` which of the latest transactions to leave out.
+///
+/// If the cluster changes in a way that spoils the cut, the next attempt goes on from what was copied.
+struct BackupRun {
+    /// Why an attempt has to be repeated.
+    struct Interference: Error {
+        let reason: String
+    }
+
+    private static let attempts = 20
+    /// The first attempt takes few samples, and each later one twice as many.
+    private static let sampleCounts = 8...512
+    /// The most offsets that the samples may hold, unless that leaves too few samples.
+    private static let sampledOffsets = 4_000_000
+
+    private let session: ClusterSession
+    private let directory: ClusterBackupDirectory
+    private var copier: RecordCopier
+    private var cluster: Cluster { session.cluster }
+
+    /// - Parameter isFull: whether to copy everything again.
+    /// - Returns: the new manifest, and how many bytes were copied.
+    static func run(
+        into directory: ClusterBackupDirectory, isFull: Bool, transactionWait: Int64,
+        _ session: ClusterSession
+    ) async throws -> (backup: ClusterBackup, copiedBytes: Int) {
+        let clusterID = try await session.cluster.describe(topics: []).clusterID ?? ""
+        let previous = try directory.manifest() ?? ClusterBackup(clusterID: clusterID)
+        guard previous.clusterID.exact == clusterID.exact else {
+            throw BackupFailure(
+                "\(directory.path) is a backup of cluster \(previous.clusterID), and this is cluster "
+                    + "\(clusterID); name a new directory")
+        }
+        try directory.removeUnlisted()
+        // After a failure this gives the space back. If it fails too, the next run does it.
+        defer { try? directory.removeUnlisted() }
+        var run = BackupRun(
+            session: session, directory: directory,
+            copier: RecordCopier(previous, directory, transactionWait: transactionWait, session))
+        try await run.forgetUnusableRecords(isFull: isFull)
+        run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster))
+        try await run.copyConsistently()
+        run.copier.backup.id = .random(PosixRandom())
+        try directory.commit(run.copier.backup, written: run.copier.writtenFiles)
+        return (run.copier.backup, run.copier.copiedBytes)
+    }
+
+    private mutating func forgetUnusableRecords(isFull: Bool) async throws {
+        let (now, before) = (cluster.clock.wall(), copier.backup.topics)
+        if before.isEmpty { return }
+        let current = try await Admin(cluster).settings(of: before.map(\.name))
+        for (index, topic) in before.enumerated() {
+            // A missing topic is dealt with later.
+            var changed = topic
+            changed.settings = (try? current[topic.name]?.get())?.values { _ in true } ?? [:]
+            // Starting again also drops the values that compaction has removed.
+            let isStale = isFull || [topic, changed].contains { $0.mayLackTombstones(at: now) }
+            if isStale { copier.backup.topics[index].copiedSince = now }
+            for partition in topic.partitions {
+                let lost = try copier.backup[partition].files.first { try !directory.has($0) }
+                if let lost {
+                    session.note(
+                        "\(directory.path(of: lost)) is missing or too short; copying \(partition) again"
+                    )
+                }
+                if isStale || lost != nil { copier.forgetRecords(of: partition) }
+            }
+        }
+    }
+
+    private mutating func copyConsistently() async throws {
+        var (count, reason) = (Self.sampleCounts.lowerBound, "")
+        for _ in 0..<Self.attempts {
+            do { return try await attempt(samples: count) } catch let error as Interference {
+                reason = error.reason
+            } catch let error as TransactionCut.Unresolved {
+                reason =
+                    "the transactions of producer \(error.producer) cannot be told apart; check that "
+                    + "apus transaction list shows it, or pause it"
+                count = min(count * 2, Self.sampleCounts.upperBound)
+                continue
+            } catch let error as ClientError where error.isMissing {
+                reason = error.description
+            }
+            await cluster.pause(milliseconds: 100)
+        }
+        throw BackupFailure("no consistent backup in \(Self.attempts) attempts: \(reason)")
+    }
+
+    private mutating func attempt(samples count: Int) async throws {
+        let topics = try await listTopics()
+        try await adopt(topics)
+        let partitions = topics.flatMap(\.partitionIDs)
+        let starts = try await cluster.offsets(of: partitions, at: .earliest)
+        let stable = try await cluster.offsets(of: partitions, at: .latestStable)
+        let ends = try await cluster.offsets(of: partitions, at: .latest)
+        try await expectUnchanged(topics)
+        try copier.expectLogs(from: starts, to: ends)
+        try await copier.copy(to: stable)
+
+        let time = cluster.clock.wall()
+        let affordable = Self.sampledOffsets / max(partitions.count, 1)
+        let samples = try await LogSamples(
+            max(min(count, affordable), Self.sampleCounts.lowerBound), of: partitions, cluster)
+        // A transaction may have written to a partition that was not sampled.
+        try await expectUnchanged(topics)
+        let excluded = try await copier.copy(through: samples).excluded()
+        for partition in partitions {
+            var producers = excluded[partition] ?? [:]
+            // A later commit could be ahead of the records, or of what its consumer has produced.
+            if partition.topic == ClusterBackup.offsetsTopic {
+                producers[.none] = samples.ends[partition]?.first
+            }
+            copier.backup[partition].excluded = producers
+        }
+        copier.backup.time = time
+    }
+
+    private func listTopics() async throws -> [ClusterMetadata.Topic] {
+        let topics = try await cluster.describe(topics: nil).topics.filter {
+            $0.isInternal ? $0.name == ClusterBackup.offsetsTopic : RestoreMarker($0.name) == nil
+        }
+        if topics.contains(where: \.isInternal) { return topics }
+        // Asking by name tells a missing topic from one that this user may not see.
+        let named = try await cluster.describe(topics: [ClusterBackup.offsetsTopic])
+        do { return topics + [try named.topic(ClusterBackup.offsetsTopic)] } catch ClientError
+            .missing
+        {
+            return topics
+        }
+    }
+
+    private func expectUnchanged(_ topics: [ClusterMetadata.Topic]) async throws {
+        let isSame = try await listTopics().elementsEqual(topics) {
+            $0.name == $1.name && $0.id == $1.id && $0.partitions.count == $1.partitions.count
+        }
+        if !isSame { throw Interference(reason: "topics keep being created, deleted or enlarged") }
+    }
+
+    /// Makes the manifest list these topics. Records are kept for those whose id is the same.
+    private mutating func adopt(_ topics: [ClusterMetadata.Topic]) async throws {
+        let settings =
+            topics.isEmpty ? [:] : try await Admin(cluster).settings(of: topics.map(\.name))
+        var known = Dictionary(copier.backup.topics.map { ($0.name, $0) }) { $1 }
+        let adopted = try topics.map { topic in
+            let all = try (settings[topic.name] ?? .failure(.missing(.topic(topic.name)))).get()
+            let same =
+                known[topic.name]?.id == topic.id ? known.removeValue(forKey: topic.name) : nil
+            return ClusterBackup.Topic(
+                name: topic.name, id: topic.id,
+                partitionCount: Int32(clamping: topic.partitions.count),
+                // A partition that is being reassigned has more.
+                replicationFactor: Int16(
+                    clamping: topic.partitions.map(\.replicas.count).min() ?? 1),
+                settings: all.values { $0.source == .own },
+                inherited: all.values {
+                    $0.source != .own && ClusterBackup.Topic.keptDefaults.contains($0.name)
+                }, copiedSince: same?.copiedSince ?? cluster.clock.wall())
+        }
+        for (name, topic) in known.sorted(by: { $0.key < $1.key }) {
+            session.note("topic \"\(name)\" was deleted; its records are removed from the backup")
+            for partition in topic.partitions { copier.forgetRecords(of: partition) }
+        }
+        copier.backup.topics = adopted
+        let listed = Set(adopted.flatMap(\.partitions))
+        copier.backup.partitions = copier.backup.partitions.filter { listed.contains($0.key) }
+    }
+}

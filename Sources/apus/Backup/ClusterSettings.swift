@@ -1,0 +1,71 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// What a backup keeps of a cluster besides its topics and group offsets.
+struct ClusterSettings: Sendable {
+    struct Group: Sendable {
+        let id: String
+        let settings: [String: String]
+    }
+
+    struct Quota: Sendable {
+        let entity: QuotaSetting.Entity
+        let name: String
+        let value: Double
+    }
+
+    /// The dynamic defaults of all brokers.
+    var allBrokers: [String: String] = [:]
+    /// The groups that have settings.
+    var groups: [Group] = []
+    var quotas: [Quota] = []
+    var acls: [ACL] = []
+    /// What the cluster has but does not reveal, in words.
+    var secrets: [String] = []
+}
+
+extension ClusterSettings {
+    init(of admin: Admin) async throws {
+        self.init()
+        for setting in try await admin.settings(of: .allBrokers) where setting.source == .own {
+            allBrokers[setting.name] = setting.value
+            if setting.value == nil { secrets.append("the setting \(setting.name)") }
+        }
+        let listing = try await admin.listGroups()
+        if let failure = listing.failures.first { throw failure }
+        for group in listing.groups {
+            let found = try await Self.ifSupported {
+                try await admin.settings(of: .group(group.id))
+            }
+            let own = found.values { $0.source == .own }
+            if !own.isEmpty { groups.append(Group(id: group.id, settings: own)) }
+        }
+        quotas = try await Self.ifSupported { try await admin.quotas(of: [:]) }.map {
+            Quota(entity: $0.entity, name: $0.name, value: $0.value)
+        }
+        acls = try await Self.ifSupported { try await admin.acls(matching: ACL()) }
+        let users = try await Self.ifSupported { try await admin.credentials() }.map(\.user)
+        secrets += users.exactSet.sortedTexts.map { "the SCRAM password of user \"\($0)\"" }
+    }
+
+    /// Empty if the cluster lacks the feature. Missing permission is still an error.
+    private static func ifSupported<Element>(
+        _ list: () async throws -> [Element]
+    ) async throws -> [Element] {
+        do { return try await list() } catch ClientError.unsupported {
+            return []
+        } catch let error as ClientError
+            where error.code == .securityDisabled || error.code == .invalidRequest
+        {
+            return []
+        }
+    }
+}
+
+extension [Setting] {
+    /// By name, without secrets.
+    func values(where isWanted: (Setting) -> Bool) -> [String: String] {
+        Dictionary(filter(isWanted).map { ($0.name, $0.value) }) { $1 }.compactMapValues { $0 }
+    }
+}

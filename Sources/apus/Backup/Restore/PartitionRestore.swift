@@ -1,0 +1,87 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// Writes the records of one partition that the cluster does not have yet.
+///
+/// Every run forms the same batches, and a batch's sequence number is its offset. So a repeated batch
+/// is dropped, and a record from another producer is noticed.
+struct PartitionRestore: Sendable {
+    /// Small batches are joined up to this size, before compression. None is ever split.
+    private static let batchBytes = 256 << 10
+
+    let partition: TopicPartition
+    let topicID: TopicID
+    /// The offsets that the partition has now.
+    let existing: Range<Offset>
+    let producer: ProducerID
+    let plan: RestorePlan
+    let cluster: Cluster
+
+    private var foreignRecords: BackupFailure {
+        BackupFailure(
+            "another client has changed \(partition) during the restore; stop it, delete topic "
+                + "\"\(partition.topic)\", and run the restore again")
+    }
+
+    func run() async throws {
+        let count = Offset(plan.counts[partition] ?? 0)
+        guard existing.upperBound <= count, try await endsWithRestoredBatch() else {
+            throw foreignRecords
+        }
+        if existing.upperBound == count { return }
+        guard existing.lowerBound == .zero else { throw foreignRecords }
+        var stored = StoredRecords(plan.backup[partition], in: plan.directory)
+        var (offset, upcoming) = (Offset.zero, try stored.nextBatch())
+        while let first = upcoming {
+            var builder = RecordBatchBuilder(
+                compression: first.codec,
+                producer: .init(
+                    id: producer, epoch: ProducerEpoch(0), baseSequence: offset.sequence))
+            repeat {
+                while let record = try stored.nextRecord() {
+                    builder.append(
+                        timestamp: record.timestamp, key: record.key, value: record.value,
+                        headers: record.headers)
+                }
+                upcoming = try stored.nextBatch()
+            } while upcoming?.codec == first.codec
+                && builder.sizeInBytes + (upcoming?.size ?? 0) <= Self.batchBytes
+            let next = offset.advanced(by: Int64(builder.recordCount))
+            if next > max(offset, existing.upperBound) {
+                let batch = try builder.build()
+                try Task.checkCancellation()
+                guard try await cluster.produce(batch, to: partition) == offset else {
+                    throw foreignRecords
+                }
+            }
+            offset = next
+        }
+    }
+
+    private func endsWithRestoredBatch() async throws -> Bool {
+        if existing.isEmpty { return true }
+        let last = Cluster.FetchPosition(
+            partition: partition, topicID: topicID, offset: existing.upperBound.advanced(by: -1))
+        let header = try await cluster.untilSettled {
+            let data = try await cluster.fetch([last])[partition]
+            if let error = ClientError.refusal(data?.errorCode ?? 0, of: "partition \(partition)") {
+                throw error
+            }
+            var batches = data?.batches
+            guard let batch = try batches?.next() else {
+                // A new leader or a quota can leave a response empty.
+                throw ClientError.refused(
+                    .init("partition \(partition)", code: ErrorCode.offsetNotAvailable.rawValue))
+            }
+            return batch.header
+        }
+        return header.producerID == producer && header.baseSequence == header.baseOffset.sequence
+    }
+}
+
+extension Offset {
+    /// Sequence numbers wrap at 2^31.
+    fileprivate var sequence: Int32 { Int32(truncatingIfNeeded: rawValue) & .max }
+}

@@ -1,0 +1,67 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// What a restore is going to write. Making it reads and checks the whole backup.
+///
+/// Restored records are numbered from 0 without gaps. So a group's new offset is the number of records
+/// before its old one.
+struct RestorePlan: Sendable {
+    let backup: ClusterBackup
+    let directory: ClusterBackupDirectory
+    /// How many records each partition gets.
+    private(set) var counts: [TopicPartition: Int64] = [:]
+    /// The new offsets by group, topic and partition.
+    private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
+
+    init(_ backup: ClusterBackup, in directory: ClusterBackupDirectory) throws {
+        self.backup = backup
+        self.directory = directory
+        let committed = try Self.committedOffsets(backup, directory)
+        for partition in backup.userTopics.flatMap(\.partitions) {
+            // The lowest offset is last.
+            var waiting = (committed[partition] ?? [:]).sorted { $0.value.offset > $1.value.offset }
+            var count: Int64 = 0
+            func translate(upTo limit: Offset) {
+                while let (group, old) = waiting.last, old.offset <= limit {
+                    offsets[group, default: [:]][partition.topic, default: [:]][
+                        partition.partition] =
+                        CommittedOffset(offset: Offset(count), metadata: old.metadata)
+                    waiting.removeLast()
+                }
+            }
+            var records = StoredRecords(backup[partition], in: directory)
+            try records.readAll { record in
+                translate(upTo: record.offset)
+                count += 1
+            }
+            translate(upTo: Offset(.max))
+            counts[partition] = count
+        }
+    }
+
+    /// Replays `__consumer_offsets`. Offsets of an earlier topic of the same name are left out.
+    private static func committedOffsets(
+        _ backup: ClusterBackup, _ directory: ClusterBackupDirectory
+    ) throws -> [TopicPartition: [ExactString: CommittedOffset]] {
+        let ids = Dictionary(backup.userTopics.map { ($0.name, $0.id) }) { $1 }
+        let log = backup.topics.first { $0.name == ClusterBackup.offsetsTopic }
+        var committed: [TopicPartition: [ExactString: CommittedOffset]] = [:]
+        for partition in log?.partitions ?? [] {
+            var records = StoredRecords(backup[partition], in: directory)
+            try records.readAll { record in
+                guard let commit = try OffsetCommitRecord(record),
+                    let id = ids[commit.partition.topic]
+                else { return }
+                committed[commit.partition, default: [:]][commit.group] = commit.value.flatMap {
+                    guard $0.offset >= 0, $0.topicId == id || $0.topicId == .zero else {
+                        return nil
+                    }
+                    return CommittedOffset(offset: Offset($0.offset), metadata: $0.metadata)
+                }
+            }
+        }
+        return committed
+    }
+}

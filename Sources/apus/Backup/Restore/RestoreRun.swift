@@ -1,0 +1,232 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// One run of `apus restore`. Every step can be repeated, and the steps are in this order:
+///
+/// 1. Create the `RestoreMarker`.
+/// 2. Create the topics, with settings that accept and keep every record.
+/// 3. Write the records, and then the group offsets.
+/// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
+/// 5. Delete the marker, unless the cluster has refused something.
+final class RestoreRun {
+    /// What a topic has until all records are restored.
+    private static let loadingSettings = [
+        "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1",
+        "max.message.bytes": "\(1 << 30)", "message.timestamp.type": "CreateTime",
+        "message.timestamp.before.max.ms": "\(Int64.max)",
+        "message.timestamp.after.max.ms": "\(Int64.max)",
+    ]
+    private static let minInSync = "min.insync.replicas"
+    private static let parallelPartitions = 8
+
+    private let plan: RestorePlan
+    private let session: ClusterSession
+    private var code = ExitCode.success
+    private var brokerCount = 1
+    private var cluster: Cluster { session.cluster }
+    private var admin: Admin { Admin(cluster) }
+
+    init(_ plan: RestorePlan, _ session: ClusterSession) {
+        self.plan = plan
+        self.session = session
+    }
+
+    func run() async throws -> ExitCode {
+        brokerCount = max(try await cluster.describe(topics: []).brokers.count, 1)
+        let marker = try await findOrCreateMarker()
+        do {
+            let topics = try await createTopics()
+            try await writeRecords(to: topics, as: marker.producer)
+            for (group, offsets) in plan.offsets.sorted(by: { $0.key < $1.key }) {
+                for (name, partitions) in offsets {
+                    guard let topic = topics[name] else { continue }
+                    try await cluster.commit(partitions, in: topic, for: group.text)
+                }
+            }
+            try await applySettings(marker)
+        } catch {
+            session.note("the restore is not finished; run it again to continue")
+            throw error
+        }
+        if code == .success {
+            // A request that is sent again after a lost connection finds it deleted.
+            try await reportingRefusal {
+                do { try await admin.delete(topic: marker.topic) } catch ClientError.missing {}
+            }
+        }
+        if code != .success {
+            session.note(
+                "records and offsets are restored, but the cluster refused the above; run the "
+                    + "restore again, or accept that with apus topic delete \(marker.topic)")
+        }
+        return code
+    }
+
+    private func findOrCreateMarker() async throws -> RestoreMarker {
+        if let marker = try await RestoreMarker.find(for: plan.backup, in: cluster) {
+            session.note("continuing an unfinished restore")
+            return marker
+        }
+        let marker = RestoreMarker(
+            backup: plan.backup.id, producer: try await cluster.newProducerID())
+        try await create(marker.topic, partitions: 1, replicas: min(brokerCount, 3), [:])
+        return marker
+    }
+
+    // MARK: Topics and records
+
+    private func create(
+        _ name: String, partitions: Int32, replicas: Int, _ settings: [String: String]
+    ) async throws {
+        do {
+            _ = try await admin.create(
+                NewTopic(
+                    name: name, partitions: partitions,
+                    replicationFactor: Int16(clamping: replicas),
+                    settings: settings.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
+        } catch let error as ClientError where error.isExistingTopic {}
+    }
+
+    /// Returns the topics as the cluster has them, by name.
+    private func createTopics() async throws -> [String: ClusterMetadata.Topic] {
+        let topics = plan.backup.userTopics
+        let reduced = topics.filter { $0.replicationFactor > brokerCount }.count
+        if reduced > 0 {
+            session.note(
+                "the cluster has only \(brokerCount.counted("broker")), which lowers the replication "
+                    + "factor of \(reduced.counted("topic"))")
+        }
+        var created: [String: ClusterMetadata.Topic] = [:]
+        for topic in topics {
+            let (name, count) = (topic.name, topic.partitionCount)
+            let replicas = min(Int(topic.replicationFactor), brokerCount)
+            let settings = fitted(topic.settings, of: .topic(name), isQuiet: true)
+                .merging(Self.loadingSettings) { $1 }
+            do { try await create(name, partitions: count, replicas: replicas, settings) } catch let
+                error as ClientError where error.code == .invalidConfig
+            {
+                // The last step reports the setting that is refused.
+                try await create(name, partitions: count, replicas: replicas, Self.loadingSettings)
+            }
+            created[name] = try await cluster.untilSettled {
+                try await cluster.describe(topics: [name]).topic(name)
+            }
+            guard created[name]?.partitions.count == Int(count) else { throw foreign(name) }
+        }
+        return created
+    }
+
+    private func foreign(_ topic: String) -> BackupFailure {
+        BackupFailure(
+            "another client has created or changed topic \"\(topic)\"; stop it, delete the topic, and "
+                + "run the restore again")
+    }
+
+    private func writeRecords(
+        to topics: [String: ClusterMetadata.Topic], as producer: ProducerID
+    ) async throws {
+        var jobs: [PartitionRestore] = []
+        for (name, topic) in topics.sorted(by: { $0.key < $1.key }) {
+            let (starts, ends, settings) = try await cluster.untilSettled {
+                (
+                    try await cluster.offsets(of: topic.partitionIDs, at: .earliest),
+                    try await cluster.offsets(of: topic.partitionIDs, at: .latest),
+                    try await admin.settings(of: .topic(name)).values { $0.source == .own }
+                )
+            }
+            let isLoading = Self.loadingSettings.allSatisfy { settings[$0.key] == $0.value }
+            for partition in topic.partitionIDs {
+                let end = ends[partition] ?? .zero
+                guard isLoading || end.rawValue >= plan.counts[partition] ?? 0 else {
+                    throw foreign(name)
+                }
+                jobs.append(
+                    PartitionRestore(
+                        partition: partition, topicID: topic.id,
+                        existing: min(starts[partition] ?? .zero, end)..<end, producer: producer,
+                        plan: plan, cluster: cluster))
+            }
+        }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for (number, job) in jobs.enumerated() {
+                if number >= Self.parallelPartitions { try await group.next() }
+                group.addTask { try await job.run() }
+            }
+            while try await group.next() != nil {}
+        }
+    }
+
+    // MARK: Settings
+
+    /// Without the settings that name the old brokers, and with no more replicas than there are brokers.
+    private func fitted(
+        _ settings: [String: String], of owner: SettingOwner, isQuiet: Bool = false
+    ) -> [String: String] {
+        var settings = settings.filter { !$0.key.hasSuffix(".replication.throttled.replicas") }
+        if let wanted = settings[Self.minInSync].flatMap({ Int($0) }), wanted > brokerCount {
+            settings[Self.minInSync] = "\(brokerCount)"
+            if !isQuiet {
+                session.note(
+                    "\(owner): \(Self.minInSync) is lowered from \(wanted) to \(brokerCount)")
+            }
+        }
+        return settings
+    }
+
+    private func applySettings(_ marker: RestoreMarker) async throws {
+        let saved = plan.backup.settings
+        try await alter(.allBrokers, to: fitted(saved.allBrokers, of: .allBrokers))
+        // The marker has no settings of its own, so it shows what a topic inherits here.
+        let defaults = try await cluster.untilSettled {
+            try await admin.settings(of: .topic(marker.topic)).values { _ in true }
+        }
+        var keptDefaults: Set<String> = []
+        for topic in plan.backup.userTopics {
+            let kept = topic.inherited.filter { defaults[$0.key] != $0.value }
+            keptDefaults.formUnion(kept.keys)
+            let settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
+            try await alter(
+                .topic(topic.name), to: settings,
+                resetting: Self.loadingSettings.keys.filter { settings[$0] == nil })
+        }
+        for name in keptDefaults.sorted() {
+            session.note(
+                "this cluster has another default for \(name); topics keep their old value")
+        }
+        for group in saved.groups { try await alter(.group(group.id), to: group.settings) }
+        for quota in saved.quotas {
+            try await reportingRefusal {
+                try await admin.alterQuotas(of: quota.entity, [(quota.name, quota.value)])
+            }
+        }
+        try await reportingRefusal {
+            for start in stride(from: 0, to: saved.acls.count, by: 1000) {
+                try await admin.add(Array(saved.acls[start...].prefix(1000)))
+            }
+        }
+    }
+
+    /// Applies the changes together. If that is refused, it applies as many as it can.
+    private func alter(
+        _ owner: SettingOwner, to settings: [String: String], resetting names: [String] = []
+    ) async throws {
+        let changes =
+            settings.sorted { $0.key < $1.key }.map {
+                SettingChange.set(name: $0.key, value: $0.value)
+            }
+            + names.sorted().map { SettingChange.reset(name: $0) }
+        if changes.isEmpty { return }
+        do { try await admin.alter(owner, changes) } catch ClientError.refused {
+            for change in changes {
+                try await reportingRefusal { try await admin.alter(owner, [change]) }
+            }
+        }
+    }
+
+    private func reportingRefusal(_ change: () async throws -> Void) async throws {
+        do { try await change() } catch ClientError.refused(let refusal) {
+            code = code.combined(with: session.say(ClientError.refused(refusal)))
+        }
+    }
+}

@@ -1,0 +1,142 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// Why a backup or a restore cannot go on, and what to do about it.
+struct BackupFailure: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+
+    static func damaged(_ path: String, _ reason: some CustomStringConvertible) -> BackupFailure {
+        BackupFailure("\(path) is damaged: \(reason)")
+    }
+}
+
+/// The manifest of a backup: everything but the records, and which bytes of which files hold those.
+///
+/// Group offsets are the records of `__consumer_offsets`, which is stored like any other topic. That is
+/// how offsets that were committed in a transaction stay together with its records.
+struct ClusterBackup: Sendable {
+    static let offsetsTopic = "__consumer_offsets"
+
+    struct Topic: Sendable {
+        var name: String
+        var id: TopicID
+        var partitionCount: Int32
+        var replicationFactor: Int16
+        /// Those that were set on the topic.
+        var settings: [String: String] = [:]
+        /// The values of `keptDefaults` that the topic had from its cluster.
+        var inherited: [String: String] = [:]
+        /// When its records were last copied from the start.
+        var copiedSince: Timestamp
+
+        /// The settings that decide which records a topic keeps and accepts. Another cluster's
+        /// defaults for these could delete what was just restored.
+        static let keptDefaults: Set = [
+            "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
+            "min.compaction.lag.ms", "max.message.bytes", "message.timestamp.type",
+        ]
+
+        var partitions: [TopicPartition] {
+            (0..<partitionCount).map { TopicPartition(topic: name, partition: PartitionIndex($0)) }
+        }
+
+        var isCompacted: Bool {
+            value(of: "cleanup.policy")?.split { !$0.isLetter }.contains("compact") ?? false
+        }
+
+        /// Whether the cluster may have removed a tombstone that the backup has never seen. The deleted
+        /// key would come back in a restore.
+        func mayLackTombstones(at now: Timestamp) -> Bool {
+            let retention = value(of: "delete.retention.ms").flatMap { Int64($0) } ?? 0
+            return isCompacted
+                && (now < copiedSince || now.rawValue &- copiedSince.rawValue >= retention)
+        }
+
+        private func value(of name: String) -> String? { settings[name] ?? inherited[name] }
+    }
+
+    /// The files hold the batches from `start` to `end` as the leader sent them, without markers and
+    /// aborted transactions.
+    struct Partition: Sendable {
+        var start = Offset.zero
+        var end = Offset.zero
+        /// The last batch that was read, stored or not. The next backup expects to find it again.
+        var lastBatch: BatchIdentity?
+        var files: [RecordFile] = []
+        /// For each producer, the offset from which its transactions are after the cut. They are
+        /// stored, but only the next backup includes them. `ProducerID.none` stands for all batches
+        /// outside transactions.
+        var excluded: [ProducerID: Offset] = [:]
+
+        func includes(_ batch: RecordBatchHeader) -> Bool {
+            let producer = batch.attributes.isTransactional ? batch.producerID : .none
+            return excluded[producer].map { batch.baseOffset < $0 } ?? true
+        }
+
+        /// Forgets the records before `offset`, which the cluster has deleted.
+        mutating func advanceStart(to offset: Offset) {
+            start = max(start, offset)
+            end = max(end, start)
+            files.removeAll { [start] in $0.end <= start }
+            if let last = lastBatch, last.offset < start { lastBatch = nil }
+        }
+    }
+
+    struct BatchIdentity: Sendable, Equatable {
+        var offset: Offset
+        var checksum: UInt32
+    }
+
+    /// Only the first `size` bytes count. An interrupted backup may have appended more.
+    struct RecordFile: Sendable {
+        var number: UInt32
+        var size = 0
+        /// CRC-32C of those bytes. A batch's own checksum does not cover its offset.
+        var checksum: UInt32 = 0
+        /// The offset after its last batch.
+        var end = Offset.zero
+    }
+
+    /// New with every backup.
+    var id = UUID128.zero
+    var clusterID: String
+    /// Everything that was committed before this time is in the backup.
+    var time = Timestamp.none
+    /// The number of the next file.
+    var nextFile: UInt32 = 0
+    var settings = ClusterSettings()
+    var topics: [Topic] = []
+    var partitions: [TopicPartition: Partition] = [:]
+
+    var userTopics: [Topic] { topics.filter { $0.name != Self.offsetsTopic } }
+    var files: [RecordFile] { partitions.values.flatMap(\.files) }
+
+    subscript(partition: TopicPartition) -> Partition {
+        get { partitions[partition] ?? Partition() }
+        set { partitions[partition] = newValue }
+    }
+}
+
+/// A record of `__consumer_offsets` that sets or deletes a group's offset.
+struct OffsetCommitRecord {
+    let group: String
+    let partition: TopicPartition
+    /// nil if the offset is deleted.
+    let value: OffsetCommitValue?
+
+    /// nil for the topic's other records.
+    init?(_ record: Record) throws {
+        // Keys of types 0 and 1 are offsets. The values of other types need not be readable.
+        guard let key = record.key, key.count >= 2, key.load(at: 0, as: UInt16.self) <= 1,
+            case .offsetCommit(let name, let value)? = try GroupRecord(
+                key: key, value: record.value)
+        else { return nil }
+        group = name.group
+        partition = TopicPartition(topic: name.topic, partition: PartitionIndex(name.partition))
+        self.value = value
+    }
+}
