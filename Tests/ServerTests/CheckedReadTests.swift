@@ -132,6 +132,24 @@ struct CheckedReadTests {
         #expect(try cluster.content(of: "t", on: follower) == whole)
     }
 
+    @Test("a fetch still waits for its check when its connection begins to end")
+    func endingConnection() throws {
+        let lane = HeldLane(.loading)
+        let fixture = try BrokerFixture(background: lane)
+        defer { lane.release() }
+        let producer = try fixture.connect()
+        try producer.createTopic("t")
+        try #require(try producer.produce("t", batch(["a"])).errorCode == 0)
+        try fixture.restart()
+        let (client, clock) = (try fixture.connect(), PosixClock())
+        let start = clock.monotonic()
+        _ = try client.send(fetchRequest("t", from: 0, maxWaitMs: 600_000), version: 12)
+        client.endSending()
+        lane.waitUntilReached()
+        _ = try client.receiveFrame()
+        #expect(clock.monotonic().milliseconds(since: start) >= 2000)
+    }
+
     /// A restarted node with one flipped bit, at a position computed from the size of a batch.
     private func loneNode(flipping position: (Int) -> Int) throws -> ClusterFixture {
         let cluster = try ClusterFixture(of: 1, ["log.check.interval.ms=-1"])

@@ -11,7 +11,8 @@ internal import LogCore
 /// watermark moved; the deadline; the end of what the client sends. Effect: the answer, once. All
 /// steps but `wake` run on the connection's loop, so only `woken` is shared.
 ///
-/// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline.
+/// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline
+/// and while the broker stops.
 ///
 /// An append costs a look at its own partition. All that the fetch names are read again only when
 /// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
@@ -84,14 +85,19 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         for (place, source) in state.sources.enumerated() {
             source.partition.park(self, at: place, forEnd: reading.follower != nil)
         }
-        state.timer = loop.schedule(at: deadline) { [self] in passDeadline() }
-        call.connection.whenEnding(call.slot, .longPoll) { [self] in finish(isLast: true) }
+        state.timer = loop.schedule(at: deadline) { [self] in
+            state.timer = nil
+            passDeadline()
+        }
+        call.connection.whenEnding(call.slot, .longPoll) { [self] in passDeadline() }
         // An append between the first reading and the parking woke nobody.
         check(state.sources.indices)
     }
 
+    /// The time is up, or the client or the broker is leaving. Only a check is still waited for.
     private func passDeadline() {
-        (state.isOverdue, state.timer) = (true, nil)
+        if exchange(&state.isOverdue, with: true) { return finish(isLast: false) }
+        if let token = state.timer.take() { loop.cancel(token) }
         finish(isLast: false)
         if state.isDone { return }
         let end = loop.now.adding(milliseconds: Self.overtimeMilliseconds)
@@ -157,8 +163,10 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         if state.isDone { return }
         if !call.connection.isClosed {
             var outcome = reading.read()
-            let isDue = outcome.isEnough || state.isOverdue && !outcome.isChecking
-            guard isDue || isLast || longPolls.haveEnded else { return note(outcome) }
+            let isOverdue = state.isOverdue || longPolls.haveEnded
+            guard outcome.isEnough || isLast || isOverdue && !outcome.isChecking else {
+                return note(outcome)
+            }
             call.answer(
                 sessions.conclude(reading.plan, &outcome, for: call.connection),
                 knowing: reading.view)
