@@ -191,15 +191,15 @@ struct TransactionMachine: Sendable {
     private mutating func refuse(_ call: Call, _ error: ClientError) -> Step? {
         var code: ErrorCode?
         if case .refused(let refusal) = error { code = refusal.errorCode }
-        let isFenced = code == .producerFenced || code == .invalidProducerEpoch
+        // With transaction version 2, a transaction that has timed out gets INVALID_TXN_STATE.
+        let isFenced = [.producerFenced, .invalidProducerEpoch, .invalidTxnState].contains(code)
         let failure: KafkaError =
             isFenced ? .producerFenced(transactionalID, error) : .delivery(error, isDefinite: true)
         let isUnknownID = code == .invalidProducerIdMapping || code == .unknownProducerId
         if isUnknownID { spent = identity }
         switch call.request {
         case .end(commits: true):
-            let isFinal =
-                isFenced || code == .invalidTxnState || code == .transactionalIdAuthorizationFailed
+            let isFinal = isFenced || code == .transactionalIdAuthorizationFailed
             guard isFinal || isUnknownID || code == .transactionAbortable else {
                 // Any other error may come after the coordinator has written its decision.
                 if code != .concurrentTransactions, code != .coordinatorLoadInProgress {
@@ -216,7 +216,7 @@ struct TransactionMachine: Sendable {
             return call.begins ? begin(avoiding: nil, by: call.deadline) : .done(nil)
         default:
             if error.isRetriable { return nil }
-            if isFenced || code == .invalidTxnState { state = .failed(failure) }
+            if isFenced { state = .failed(failure) }
             return .done(failure)
         }
     }

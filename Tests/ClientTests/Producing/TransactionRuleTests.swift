@@ -116,6 +116,14 @@ struct TransactionRuleTests {
         #expect(refused.requests == ["commit 7/0"], "it must not fence its successor")
     }
 
+    @Test("a commit after the transaction has timed out is fenced, also with transaction version 2")
+    func timedOut() {
+        var driver = Driver.open()
+        let error = driver.end(commits: true, .error(.invalidTxnState))
+        #expect(error?.kind == .fenced && error?.isDefinite == true)
+        #expect(driver.begin(.epoch(5))?.kind == .fenced)
+    }
+
     @Test("rule 18: a commit that was certainly refused is aborted")
     func refusedCommit() {
         var driver = Driver.open()
