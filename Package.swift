@@ -68,6 +68,7 @@ let package = Package(
             name: "LogCore", dependencies: ["ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
+        module("Balancing", ["ApusPrimitives"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("Security", ["ApusPrimitives", "CApusTLS"]),
         module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
@@ -84,7 +85,7 @@ let package = Package(
         module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
-        module("Coordination", ["ApusMetadata", "ApusPeers", "LogCore"]),
+        module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "LogCore"]),
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "LogCore"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
@@ -112,7 +113,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives", "CApusOldGlibc", "ApusHealth",
+                "ApusBalancing", "ApusHealth", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
             "ApusSimulate",
@@ -137,6 +138,7 @@ let package = Package(
             "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
             exclude: ["Golden"]),
         tests("LogCoreTests", ["LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
+        tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests(

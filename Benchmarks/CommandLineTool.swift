@@ -8,6 +8,7 @@ enum CommandLineTool {
         SmallRequestsScenario(), StartupScenario(), IdleScenario(), LogAppendScenario(),
         DurableAppendScenario(),
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
+        BalancePlanScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
         GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario.latency,

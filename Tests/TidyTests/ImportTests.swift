@@ -10,6 +10,7 @@ struct ImportTests {
         "JSON": ["Codecs", "Foundation"],
         "LogCore": ["Codecs", "RecordFormat", "Primitives"],
         "WireProtocol": ["Primitives"],
+        "Balancing": ["Primitives"],
         "Networking": ["Primitives", "CPlatform", "CTLS"],
         "Health": ["WireProtocol", "Primitives"],
         "Console": [
@@ -21,7 +22,7 @@ struct ImportTests {
         "Peers": ["WireProtocol", "Networking", "Security"],
         "Settings": ["Metadata", "Networking", "Security"],
         "CoordinatorShards": ["Metadata"],
-        "Coordination": ["Metadata", "Peers", "LogCore"],
+        "Coordination": ["Balancing", "Metadata", "Peers", "LogCore"],
         "Replication": ["Metadata", "Peers", "Settings", "LogCore"],
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
         "Metrics": ["Requests"],
@@ -33,7 +34,10 @@ struct ImportTests {
         ],
         "brokerd": ["Server"],
         "controllerd": ["Server"],
-        "apus": ["Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Primitives"],
+        "apus": [
+            "Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Balancing",
+            "Primitives",
+        ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Security", "Primitives",
