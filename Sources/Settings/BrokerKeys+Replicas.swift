@@ -24,6 +24,13 @@ extension ConfigurationKey {
             replicas listed in their topic's follower.replication.throttled.replicas.
             """),
         .init(
+            "replica.alter.log.dirs.io.max.bytes.per.second", .long, default: "9223372036854775807",
+            limit: .atLeast(0), .medium, update: .clusterWide,
+            """
+            The limit on bytes per second that this broker copies when it moves replicas between \
+            its own log directories.
+            """),
+        .init(
             "log.check.interval.ms", .long, default: "604800000", limit: .atLeast(-1), .low,
             """
             Milliseconds between the starts of two scans of all closed segments, which find \
@@ -51,6 +58,10 @@ package struct ReplicaConfiguration: Equatable, Sendable {
     package let checkBytesPerSecond: Int
     package let leaderBytesPerSecond: Int64
     package let followerBytesPerSecond: Int64
+    /// For moves between this broker's log directories.
+    package let moveBytesPerSecond: Int64
+    /// For replicas that a reassignment adds to this broker; nil while the balancer is off.
+    package let fillBytesPerSecond: Int64?
 
     init(_ values: ConfigurationValues) {
         selectsByRack = values.optionalText("replica.selector.class") == Self.rackAware
@@ -59,5 +70,9 @@ package struct ReplicaConfiguration: Equatable, Sendable {
         checkBytesPerSecond = values.int("log.check.io.max.bytes.per.second")
         leaderBytesPerSecond = values.int64("leader.replication.throttled.rate")
         followerBytesPerSecond = values.int64("follower.replication.throttled.rate")
+        moveBytesPerSecond = values.int64("replica.alter.log.dirs.io.max.bytes.per.second")
+        fillBytesPerSecond =
+            values.bool("cluster.balance.enable")
+            ? values.int64("cluster.balance.max.bytes.per.second") : nil
     }
 }

@@ -9,6 +9,7 @@ extension ConfigurationKey {
         ("Security", securityKeys),
         ("Topics and clients", topicManagementKeys),
         ("Replicas", replicaKeys),
+        ("Balancing", balanceKeys),
         ("Groups", groupKeys),
         ("Groups of the new consumer protocol", consumerGroupKeys),
         ("Offsets of groups", offsetsKeys),

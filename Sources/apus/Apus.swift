@@ -18,7 +18,10 @@ enum Apus {
             exit(finish(DevCommand.run(arguments.dropFirst(), shell), shell).number)
         }
         // Others have nothing to put in order when a signal comes.
-        let stop = ConsumeCommand.joinsGroup(arguments) ? StopRequest.bySignal() : StopRequest()
+        let endsInOrder =
+            ConsumeCommand.joinsGroup(arguments)
+            || arguments.starts(with: ["broker", "decommission"])
+        let stop = endsInOrder ? StopRequest.bySignal() : StopRequest()
         Task.detached {
             var shell = Shell.ofProcess(stop)
             shell.javaOptions = JavaOptions(PosixProcess.variable(JavaOptions.variable) ?? "")
@@ -127,6 +130,7 @@ enum Apus {
         Nodes
           cluster                          is it healthy?
           broker list|unregister           addresses, partitions, fenced brokers
+          broker decommission ID           drains a broker and removes it
           partition reassign|reassignments|elect
           quorum status|add|remove         controllers: leader, voters and lag
           feature list|upgrade|downgrade   metadata.version and others

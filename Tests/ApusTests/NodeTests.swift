@@ -25,6 +25,22 @@ internal import Testing
         #expect(object["state"] as? String == "active" && object["rack"] as? String == "r1")
     }
 
+    @Test("a user who cannot see every topic cannot decommission a broker")
+    func hiddenTopic() async throws {
+        let broker = try TestBroker([
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true",
+        ])
+        _ = await apus("topic", "create", "secret", at: broker.address)
+        let denied = await apus(
+            "acl", "add", "--deny", "User:*", "--topic", "secret", "--operation", "All",
+            at: broker.address)
+        try #require(denied.code == .success, "\(denied.errors)")
+        let refused = await apus("broker", "decommission", "1", at: broker.address)
+        #expect(refused.code == .failed && refused.output.isEmpty)
+        #expect(refused.errors.contains("may not describe topic \"secret\""))
+    }
+
     @Test("the quorum's leader, epoch and voters are shown")
     func quorum() async throws {
         let broker = try TestBroker()

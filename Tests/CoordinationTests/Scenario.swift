@@ -72,6 +72,11 @@ struct FewSettings: ConfigurationSchema {
         { $0[Self.unclean] == "true" }
     }
 
+    func balanceSettings(in image: MetadataImage) -> BalanceSettings? {
+        BalanceSettings(
+            interval: 1000, maxMoves: 2, brokerTimeout: 60_000, diskPercent: 85, hold: 3_600_000)
+    }
+
     func defaultValue(of name: String, for type: ConfigResourceType) -> String? {
         name == "cleanup.policy" ? "delete" : nil
     }

@@ -129,7 +129,9 @@ final class ReplicaNode {
                 sockets: network, tls: nil, credentials: nil, random: world.random,
                 log: RateLimitedLog(world.log)))
         let publication = Publication(partitions: partitions, observer: Silent()) { _ in }
-        moves = ReplicaMoves(storage: storage, view: partitions.view, publication: publication)
+        moves = ReplicaMoves(
+            storage: storage, view: partitions.view, publication: publication,
+            listDirectory: storage.directories[0].path)
         controller.subscribe { image, changes in
             _ = world.background.submit(to: .publication) { publication.publish(image, changes) }
         }

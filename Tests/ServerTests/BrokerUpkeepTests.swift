@@ -78,7 +78,8 @@ struct BrokerUpkeepTests {
         let storage = broker.node.storage
         let target = try #require(storage.directories.first { $0.log(partition.id) == nil })
         let moves = ReplicaMoves(
-            storage: storage, view: broker.partitions.view, publication: broker.publication)
+            storage: storage, view: broker.partitions.view, publication: broker.publication,
+            listDirectory: target.path)
         #expect(moves.begin(partition.id, to: target.path) == .noError)
         // The truncation lasts until the directory of the second copy is created.
         partition.step(.truncationStarted)

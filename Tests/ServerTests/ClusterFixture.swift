@@ -56,6 +56,15 @@ final class ClusterFixture {
         try format.run(World.posix(log: log))
     }
 
+    /// Formats nodes as the first voters of a dynamic quorum, each under the id of its directory.
+    func formatWithVoters(_ numbers: [Int]) throws {
+        let voters = numbers.map { "\(address(of: $0)):\(UUID128.random(PosixRandom()))" }
+        let id = "\(UUID128.random(PosixRandom()))"
+        for number in numbers {
+            try format(number, as: id, "--initial-controllers", voters.joined(separator: ","))
+        }
+    }
+
     deinit {
         stopAll()
         removeTree(directory)

@@ -36,7 +36,8 @@ struct LateWorkTests {
             self.partition = partition
             target = try #require(storage.directories.first { $0.log(partition.id) == nil })
             moves = ReplicaMoves(
-                storage: storage, view: broker.partitions.view, publication: broker.publication)
+                storage: storage, view: broker.partitions.view, publication: broker.publication,
+                listDirectory: target.path)
             #expect(moves.begin(partition.id, to: target.path) == .noError)
         }
     }

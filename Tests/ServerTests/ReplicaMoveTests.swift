@@ -4,6 +4,10 @@ import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
+@testable import ApusReplication
+@testable import ApusServer
+@testable import ApusSettings
+
 @Suite("Replicas move between log directories (KIP-113)") struct ReplicaMoveTests {
     private let fixture: BrokerFixture
     private let directories: [String]
@@ -78,6 +82,69 @@ import Testing
         #expect(try after.produce("t", batch(["last"])).baseOffset == Int64(expected.count))
     }
 
+    @Test("a throttled move waits, goes on after a restart, and ends when the throttle is lifted")
+    func throttledAcrossRestart() throws {
+        let own = ["log.dirs=\(directories.joined(separator: ","))"]
+        let slow = own + ["replica.alter.log.dirs.io.max.bytes.per.second=1"]
+        try fixture.restart(with: slow)
+        var client = try fixture.connect()
+        try client.createTopic("t")
+        let values = ["a", "b"].map { String(repeating: $0, count: 50_000) }
+        for value in values { #expect(try client.produce("t", batch([value])).errorCode == 0) }
+        let home = try #require(try homes(of: "t", client).first)
+        let other = try #require(directories.first { $0 != home })
+        #expect(try move("t", to: other, client) == .noError)
+        try fixture.restart(with: slow)
+        client = try fixture.connect()
+        // The copy has begun again, and waits after its first batch.
+        try eventually { try homes(of: "t", client).count == 2 }
+        try fixture.restart(with: own)
+        client = try fixture.connect()
+        try eventually { try homes(of: "t", client) == [other] }
+        try eventually { try client.offset("t", at: -2) == 0 }
+        #expect(try client.allValues("t") == values)
+        let list = "\(directories[0])/__cluster_metadata-0/apus-replica-moves"
+        try eventually { try PosixFileSystem().attributes(list) == nil }
+    }
+
+    @Test("a throttled move goes on when the records that it has yet to copy are deleted")
+    func overtaken() throws {
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        let rate = "replica.alter.log.dirs.io.max.bytes.per.second"
+        // Too large for one read.
+        let values = ["a", "b", "c", "d", "e"].map { String(repeating: $0, count: 700_000) }
+        for value in values { #expect(try client.produce("t", batch([value])).errorCode == 0) }
+        let home = try #require(try homes(of: "t", client).first)
+        let other = try #require(directories.first { $0 != home })
+        #expect(try client.alter((4, ""), [(rate, "1")]).code == .noError)
+        try eventually { fixture.broker.view.now.settings.replicas.moveBytesPerSecond == 1 }
+        #expect(try move("t", to: other, client) == .noError)
+        try eventually { try copiedBytes(client) > 0 }
+        try deleteRecords(before: 4, client)
+        #expect(try client.alter((4, ""), [(rate, "1000000000")]).code == .noError)
+        try eventually { try homes(of: "t", client) == [other] }
+        try eventually { try client.offset("t", at: -2) == 4 }
+        try eventually { try client.produce("t", batch(["f"])).baseOffset == 5 }
+    }
+
+    private func copiedBytes(_ client: TestClient) throws -> Int64 {
+        var request = DescribeLogDirsRequest()
+        request.topics = nil
+        let replicas = try client.call(request).results.flatMap(\.topics).flatMap(\.partitions)
+        return replicas.first(where: \.isFutureKey)?.partitionSize ?? 0
+    }
+
+    private func deleteRecords(before offset: Int64, _ client: TestClient) throws {
+        var partition = DeleteRecordsRequest.DeleteRecordsPartition()
+        partition.offset = offset
+        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+        (topic.name, topic.partitions) = ("t", [partition])
+        var deletion = DeleteRecordsRequest()
+        (deletion.topics, deletion.timeoutMs) = ([topic], HangDeadline.requestMilliseconds)
+        #expect(try client.call(deletion).topics[0].partitions[0].lowWatermark == offset)
+    }
+
     @Test("a log without its first records goes on at its place")
     func deletedRecords() throws {
         let client = try fixture.connect()
@@ -85,13 +152,7 @@ import Testing
         for value in ["a", "b", "c"] {
             #expect(try client.produce("t", batch([value])).errorCode == 0)
         }
-        var partition = DeleteRecordsRequest.DeleteRecordsPartition()
-        partition.offset = -1
-        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
-        (topic.name, topic.partitions) = ("t", [partition])
-        var deletion = DeleteRecordsRequest()
-        (deletion.topics, deletion.timeoutMs) = ([topic], HangDeadline.requestMilliseconds)
-        #expect(try client.call(deletion).topics[0].partitions[0].lowWatermark == 3)
+        try deleteRecords(before: 3, client)
         let home = try #require(try homes(of: "t", client).first)
         let other = try #require(directories.first { $0 != home })
         #expect(try move("t", to: other, client) == .noError)

@@ -19,11 +19,23 @@ struct ReplicationThrottleTests {
         throttle.use(bytesPerSecond: 1000)
         throttle.spend(500, at: time(10))
         throttle.spend(500, at: time(20))
-        #expect(throttle.debtEnd(at: time(30)) == time(1010))
-        #expect(throttle.debtEnd(at: time(1010)) == nil)
+        #expect(throttle.debtEnd(at: time(30)) == time(910))
+        #expect(throttle.debtEnd(at: time(910)) == nil)
         throttle.spend(1 << 40, at: time(2000))
         throttle.use(bytesPerSecond: 0)
         #expect(throttle.debtEnd(at: time(2000)) == nil)
+    }
+
+    @Test("small fetches count, but a follower that stays below the rate never waits")
+    func smallFetches() {
+        let throttle = ReplicationThrottle()
+        throttle.use(bytesPerSecond: 1_000_000)
+        for now: Int64 in 0..<100 {
+            throttle.spend(9000, at: time(10 * now))
+            #expect(throttle.debtEnd(at: time(10 * now)) == nil)
+        }
+        for _ in 0..<1000 { throttle.spend(500, at: time(1000)) }
+        #expect(throttle.debtEnd(at: time(1399)) != nil)
     }
 
     @Test("a topic lists single replicas or all")

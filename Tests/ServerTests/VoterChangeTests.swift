@@ -10,11 +10,7 @@ struct VoterChangeTests {
     /// A cluster of three that begins with all as voters, each under the id of its directory.
     private func quorum(_ settings: String...) throws -> ClusterFixture {
         let cluster = try ClusterFixture(of: 3, settings, quorum: .found(at: [1, 2, 3]))
-        let voters = (1...3).map {
-            "\(cluster.address(of: $0)):\(UUID128.random(PosixRandom()))"
-        }.joined(separator: ",")
-        let id = "\(UUID128.random(PosixRandom()))"
-        for node in 1...3 { try cluster.format(node, as: id, "--initial-controllers", voters) }
+        try cluster.formatWithVoters([1, 2, 3])
         try cluster.start([1, 2, 3])
         return cluster
     }

@@ -17,14 +17,15 @@ extension Admin {
 
     /// Gives partitions other replicas; nil takes back what is under way. Returns when that has begun.
     ///
+    /// - Parameter mayResize: if false, a change of the replication factor is refused, from Kafka 4.1 on.
     /// - Returns: why it was not done, for the partitions where it was not.
     package func reassign(
-        _ targets: [TopicPartition: [BrokerID]?]
+        _ targets: [TopicPartition: [BrokerID]?], mayResize: Bool = true
     ) async throws -> [TopicPartition: ClientError] {
         try await inParts(targets.keys) { partitions in
             try await change { timeout in
                 var request = AlterPartitionReassignmentsRequest()
-                request.timeoutMs = timeout
+                (request.timeoutMs, request.allowReplicationFactorChange) = (timeout, mayResize)
                 request.topics = partitions.byTopic(\.topic).map { name, partitions in
                     var topic = AlterPartitionReassignmentsRequest.ReassignableTopic()
                     topic.name = name
@@ -75,6 +76,18 @@ extension Admin {
                         removing: partition.removingReplicas.map { BrokerID($0) })
                 }
             }.sorted { $0.partition < $1.partition }
+        }
+    }
+
+    /// What the controller's balancer does or waits for, a sentence each. Empty if it is off, and with Kafka.
+    package func balancerStatus() async throws -> [String] {
+        try await change { timeout in
+            var request = ListPartitionReassignmentsRequest()
+            (request.timeoutMs, request.topics) = (timeout, [])
+            return request
+        } _: { response in
+            try ClientError.check(response.errorCode, "the balancer")
+            return response.balancerStatus
         }
     }
 

@@ -99,6 +99,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     /// Whether a topic could not be made because there is one of that name.
     package var isExistingTopic: Bool { isRefusal(.topicAlreadyExists) }
 
+    package var isWrongReplicationFactor: Bool { isRefusal(.invalidReplicationFactor) }
+
     /// Whether it is a refusal with `code`.
     func isRefusal(_ code: ErrorCode) -> Bool {
         if case .refused(let refusal) = self { return refusal.code == code.rawValue }

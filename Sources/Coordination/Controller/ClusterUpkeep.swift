@@ -25,14 +25,15 @@ package struct ControllerIntervals: Sendable {
 ///   (`unclean.leader.election.enable`). That waits for as long as a broker's session: one that is back by then saves them.
 /// - Partitions without an in-sync or eligible replica get the one with the best log (`ComparedElections`).
 /// - Internal topics get more replicas when there are more brokers.
+/// - Replicas move to even out the brokers, where the operator wants that (`BalanceDriver`).
 /// - Records without content are written, where the operator wants them (`metadata.max.idle.interval.ms`).
 /// - The metadata gets the `min.insync.replicas` that eligible leader replicas need.
 ///
 /// One value serves one leadership, on the quorum's loop. Inputs: `start`; `scheduleCheck`, when records call for it;
 /// time. Effects: decisions.
 final class ClusterUpkeep {
-    /// Partitions that change their leader in one rebalance.
-    private static let rebalanceLimit = 1000
+    /// nil on a node that can have no peers.
+    let balancer: BalanceDriver?
 
     private weak var controller: ControllerDriver?
     private let leadership: Scope
@@ -44,8 +45,9 @@ final class ClusterUpkeep {
 
     init(
         for controller: ControllerDriver, in leadership: Scope, elections: ComparedElections?,
-        log: any LogSink, _ intervals: ControllerIntervals
+        balancer: BalanceDriver?, log: any LogSink, _ intervals: ControllerIntervals
     ) {
+        self.balancer = balancer
         self.controller = controller
         self.leadership = leadership
         self.elections = elections
@@ -54,13 +56,7 @@ final class ClusterUpkeep {
     }
 
     func start() {
-        submit(every: intervals.rebalance) { machine in
-            // A single broker already leads all its partitions.
-            if machine.image.brokers.count < 2 { return Decision(ElectLeadersResponse()) }
-            var request = ElectLeadersRequest()
-            request.topicPartitions = nil
-            return machine.electLeaders(request, limit: Self.rebalanceLimit)
-        }
+        submit(every: intervals.rebalance) { $0.electPreferredLeaders() }
         submit(every: intervals.noOp) { _ in Decision((), records: [.noOp(NoOpRecord())]) }
         scheduleCheck()
     }
@@ -74,6 +70,7 @@ final class ClusterUpkeep {
             growInternalTopics()
             awaitUncleanElection()
             elections?.check()
+            balancer?.wake()
         }
         check()
     }

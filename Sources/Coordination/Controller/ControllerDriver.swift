@@ -281,7 +281,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
                 isLiving: { sessions.isLiving($0, at: now) }, isHeard: heard.contains,
                 otherVoters: { voters.without(own).voters.map(\.id) },
                 kraftVersion: quorum.machine.log.voters.kraftVersion,
-                unreadyVoters: { [quorum] in quorum.machine.unreadyVoters }))
+                unreadyVoters: { [quorum] in quorum.machine.unreadyVoters },
+                balancerStatus: state.upkeep?.balancer?.status ?? []))
         let batches = MetadataLogCodec.batches(
             of: decision.records, at: machine.image.metadataVersion)
         if decision.isAtomic, batches.count > 1 {
@@ -325,8 +326,14 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             state.machine = machine
             state.phase = .active(epoch)
             state.sessionTimer = Alarm(in: leadership)
+            let balancer =
+                settings.isAlone
+                ? nil
+                : BalanceDriver(
+                    for: self, in: leadership, network: quorum.peers.network, world: world)
             state.upkeep = ClusterUpkeep(
-                for: self, in: leadership, elections: elections, log: world.log, intervals)
+                for: self, in: leadership, elections: elections, balancer: balancer,
+                log: world.log, intervals)
             decides.store(true, ordering: .relaxed)
             let others = machine.image.brokers.values.filter { $0.id != ownBroker && !$0.isFenced }
             state.sessions.begin(others.map(\.id), heard: quorum.machine.lastHeard, at: loop.now)

@@ -32,12 +32,7 @@ struct LogEndSurvey: Sendable {
         if brokers.isEmpty { return done(comparisons) }
         var (results, open) = (comparisons, brokers.count)
         for (id, broker) in brokers.sorted(by: { $0.key < $1.key }) {
-            let listeners = broker.endpoints.map {
-                PeerNetwork.BrokerListener(
-                    name: $0.name, endpoint: Endpoint(host: $0.host, port: $0.port),
-                    securityProtocol: SecurityProtocol(rawValue: $0.securityProtocol))
-            }
-            let routes = network.routesToBroker(listeners)
+            let routes = network.routes(to: broker)
             ask(LogEndQuery(epochs[id] ?? [:]), over: routes[...]) { ends in
                 for place in results.indices {
                     if let end = ends[results[place].id] { results[place].ends[id] = end }
@@ -71,5 +66,17 @@ struct LogEndSurvey: Sendable {
             query.receive(response)
             ask(query, link, done)
         }
+    }
+}
+
+extension PeerNetwork {
+    /// The ways from a controller to a broker, the best first.
+    func routes(to broker: BrokerImage) -> [Route] {
+        routesToBroker(
+            broker.endpoints.map {
+                BrokerListener(
+                    name: $0.name, endpoint: Endpoint(host: $0.host, port: $0.port),
+                    securityProtocol: SecurityProtocol(rawValue: $0.securityProtocol))
+            })
     }
 }

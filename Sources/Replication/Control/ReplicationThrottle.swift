@@ -13,22 +13,30 @@ package final class ReplicationThrottle: Sendable {
     }
     private let state = Guarded(State())
 
-    /// Another rate. What is not paid for at the old one is forgiven.
+    /// So much may be owed without a delay. A follower that waited after every fetch would always be a little
+    /// behind the high watermark of a busy partition, and never join the in-sync set.
+    private static let creditMilliseconds: Int64 = 100
+
+    /// If the rate is another one, what is not paid for at the old one is forgiven.
     package func use(bytesPerSecond: Int64) {
-        state.withLock { $0 = State(bytesPerSecond: max(bytesPerSecond, 1)) }
+        let rate = max(bytesPerSecond, 1)
+        state.withLock { if $0.bytesPerSecond != rate { $0 = State(bytesPerSecond: rate) } }
     }
 
     func spend(_ bytes: Int, at now: MonotonicTime) {
         state.withLock { state in
-            let milliseconds = Double(bytes) * 1000 / Double(state.bytesPerSecond)
             // At most a day is owed, whatever the rate.
-            state.paidAt = max(state.paidAt, now).adding(
-                milliseconds: Int64(min(milliseconds, 86_400_000)))
+            let seconds = min(Double(bytes) / Double(state.bytesPerSecond), 86_400)
+            let (end, overflow) = max(state.paidAt, now).nanoseconds.addingReportingOverflow(
+                Int64(seconds * 1e9))
+            state.paidAt = MonotonicTime(nanoseconds: overflow ? .max : end)
         }
     }
 
     /// Until when nothing more may be copied; nil where something may.
     func debtEnd(at now: MonotonicTime) -> MonotonicTime? {
-        state.withLock { $0.paidAt > now ? $0.paidAt : nil }
+        let paidAt = state.withLock { $0.paidAt }
+        guard paidAt > now.adding(milliseconds: Self.creditMilliseconds) else { return nil }
+        return paidAt.adding(milliseconds: -Self.creditMilliseconds)
     }
 }

@@ -10,6 +10,8 @@ package struct Leadership: Sendable {
     package var assignment: LeaderRole.Assignment
     /// acks=all never needs more replicas in sync than this.
     package var inSyncLimit: Int
+    /// The replicas that a reassignment is adding.
+    var adding: [BrokerID] = []
 }
 
 /// A period in which a replica has one leader epoch and one log.

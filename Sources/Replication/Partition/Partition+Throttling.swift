@@ -1,7 +1,8 @@
 internal import ApusPrimitives
 internal import ApusSettings
 
-/// How fast a partition's replicas are copied, if its topic lists them as throttled (KIP-73).
+/// How fast a partition's replicas are copied, if its topic lists them as throttled (KIP-73) or a reassignment
+/// adds them while the balancer is on.
 extension Partition {
     /// Whether a follower that is not in sync has to wait for records.
     func isThrottled(_ follower: BrokerID, _ state: inout State) -> Bool {
@@ -23,18 +24,22 @@ extension Partition {
     var receivingThrottleEnd: MonotonicTime? { withState { receivingThrottleEnd(&$0) } }
 
     func receivingThrottleEnd(_ state: inout State) -> MonotonicTime? {
-        guard state.configuration.throttledFollowers.contains(id.partition, on: context.node),
-            !state.machine.leadership.assignment.inSync.contains(context.node)
-        else { return nil }
-        return context.receiving.debtEnd(at: context.clock.monotonic())
+        if state.machine.leadership.assignment.inSync.contains(context.node) { return nil }
+        return receivingThrottle(&state)?.debtEnd(at: context.clock.monotonic())
+    }
+
+    /// A throttle that the topic names takes precedence over the balancer's.
+    private func receivingThrottle(_ state: inout State) -> ReplicationThrottle? {
+        if state.configuration.throttledFollowers.contains(id.partition, on: context.node) {
+            return context.receiving
+        }
+        return state.machine.leadership.adding.contains(context.node) ? context.filling : nil
     }
 
     /// Counts what was copied from the leader. Returns `receivingThrottleEnd`.
     func noteReceived(bytes: Int) -> MonotonicTime? {
         withState { state in
-            if state.configuration.throttledFollowers.contains(id.partition, on: context.node) {
-                context.receiving.spend(bytes, at: context.clock.monotonic())
-            }
+            receivingThrottle(&state)?.spend(bytes, at: context.clock.monotonic())
             return receivingThrottleEnd(&state)
         }
     }

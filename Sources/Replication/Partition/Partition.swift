@@ -253,6 +253,6 @@ extension Leadership {
             isUnclean: image.leaderRecoveryState == .recovering,
             assignment: LeaderRole.Assignment(
                 replicas: image.replicas, inSync: image.isr, partitionEpoch: image.partitionEpoch),
-            inSyncLimit: limit)
+            inSyncLimit: limit, adding: image.addingReplicas)
     }
 }

@@ -17,6 +17,8 @@ final class PartitionContext: Sendable {
     let sending = ReplicationThrottle()
     /// Of records from leaders.
     let receiving = ReplicationThrottle()
+    /// Of records from leaders for replicas that a reassignment is adding.
+    let filling = ReplicationThrottle()
     /// For their `Verifications`.
     let tokenMemory = MemoryAllowance(limit: 4 << 20)
 

@@ -62,6 +62,7 @@ package final class PartitionSet: Sendable {
         if isStart || changes.hasBrokerSettings {
             context.sending.use(bytesPerSecond: settings.replicas.leaderBytesPerSecond)
             context.receiving.use(bytesPerSecond: settings.replicas.followerBytesPerSecond)
+            context.filling.use(bytesPerSecond: settings.replicas.fillBytesPerSecond ?? .max)
         }
         // The broker's settings are the defaults of every topic.
         let ids = changes.topics(.made) + changes.topics(.changed)

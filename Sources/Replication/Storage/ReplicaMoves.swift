@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusRecordFormat
@@ -9,7 +10,8 @@ package import LogCore
 ///
 /// States of a move: *waiting* for those before it; *copying* on the cleaning lane, while the replica is in use;
 /// *switching* on the publication lane, where the partition takes no requests, the rest is copied, and the copy
-/// replaces the log. A request for another directory cancels a replica's move, and a restart cancels all.
+/// replaces the log. A request for another directory cancels a replica's move. After a restart the moves in
+/// the `MoveList` begin again. Copying is throttled, except for the rest at the switch.
 ///
 /// Callable from any thread. The control loop owns the queue.
 package final class ReplicaMoves: Sendable {
@@ -23,6 +25,9 @@ package final class ReplicaMoves: Sendable {
         var targets: [TopicPartition: LogDirectory] = [:]
         var order = Queue<TopicPartition>()
         var running: Move?
+        let list: MoveList
+
+        init(_ list: MoveList) { self.list = list }
     }
     /// What other threads may know of the moves.
     private struct Shown {
@@ -45,6 +50,8 @@ package final class ReplicaMoves: Sendable {
     private static let attempts = 3
     /// Copying repeats, at most `passes` times, until a pass takes less than `passMilliseconds`.
     private static let (passes, passMilliseconds): (Int, Int64) = (50, 500)
+    /// A throttled move pauses for this long at a time.
+    private static let pauseMilliseconds: Int64 = 50
     /// Delay before an attempt is repeated that a background lane had no room for.
     private static let retryMilliseconds: Int64 = 1000
 
@@ -55,11 +62,34 @@ package final class ReplicaMoves: Sendable {
     private let shown = Guarded(Shown())
     private var world: World { storage.world }
 
-    package init(storage: Storage, view: CurrentView, publication: Publication) {
+    /// Resumes the moves that the last process did not finish. Blocks while it reads their list.
+    ///
+    /// - Parameter listDirectory: where that list is kept.
+    package init(
+        storage: Storage, view: CurrentView, publication: Publication, listDirectory: String
+    ) {
         self.storage = storage
         self.view = view
         self.publication = publication
-        schedule = LoopBound(Schedule(), on: publication.scope.loop)
+        let scope = publication.scope
+        schedule = LoopBound(
+            Schedule(MoveList(in: listDirectory, world: storage.world, scope: scope)),
+            on: scope.loop)
+        guard let unfinished = MoveList.read(in: listDirectory, storage.world) else { return }
+        for entry in unfinished {
+            guard let topic = view.now.image.topic(entry.topicID) else { continue }
+            let id = TopicPartition(topic: topic.name, partition: entry.partition)
+            let code = begin(id, to: entry.path)
+            if code != .noError {
+                world.log(.warn, "replica \(id) cannot go on moving to \(entry.path): \(code)")
+            }
+        }
+        scope.execute { [self] in schedule.value.list.save(always: true) }
+    }
+
+    /// Calls `done` when the moves that were begun so far would survive a restart.
+    package func save(then done: @escaping @Sendable () -> Void) {
+        publication.scope.execute { [self] in schedule.value.list.save(then: done) }
     }
 
     /// The copy that is being filled in the directory, if there is one.
@@ -98,6 +128,10 @@ package final class ReplicaMoves: Sendable {
             move.scope.end()
         }
         shown.withLock { _ = $0.ids.insert(id) }
+        schedule.list.set(
+            partition(id).map {
+                MoveList.Entry(topicID: $0.topicID, partition: id.partition, path: target.path)
+            }, for: id)
         if schedule.targets.updateValue(target, forKey: id) == nil { schedule.order.append(id) }
         startNext()
     }
@@ -109,7 +143,7 @@ package final class ReplicaMoves: Sendable {
                 let partition = partition(id),
                 target.log(id)?.topicID != partition.topicID
             else {
-                shown.withLock { _ = $0.ids.remove(id) }
+                forget(id)
                 continue
             }
             let move = Move(
@@ -146,10 +180,16 @@ package final class ReplicaMoves: Sendable {
         case .failed(let reason):
             world.log(.error, "replica \(id) cannot be moved to \(path): \(reason)")
         }
-        if schedule.value.targets[id] == nil { shown.withLock { _ = $0.ids.remove(id) } }
+        if schedule.value.targets[id] == nil { forget(id) }
         move.scope.end()
         schedule.value.running = nil
         startNext()
+        schedule.value.list.save()
+    }
+
+    private func forget(_ id: TopicPartition) {
+        shown.withLock { _ = $0.ids.remove(id) }
+        schedule.value.list.set(nil, for: id)
     }
 
     // MARK: In the background
@@ -177,9 +217,11 @@ package final class ReplicaMoves: Sendable {
         }
         do throws(Failure) {
             let truncations = try Self.attempt { () throws(LogError) in try source.cutCount }
-            for _ in 0..<Self.passes {
+            let throttle = ReplicationThrottle()
+            for pass in 0..<Self.passes {
                 let end = world.clock.monotonic().adding(milliseconds: Self.passMilliseconds)
-                try fill(copy, from: source, move)
+                // Each pass may be twice as fast as the last, so the copy catches up with any producer.
+                try fill(copy, from: source, move) { pace($0 >> pass, move, throttle) }
                 try Self.attempt { () throws(LogError) in try copy.flush() }
                 if world.clock.monotonic() < end { break }
             }
@@ -226,19 +268,29 @@ package final class ReplicaMoves: Sendable {
     }
 
     /// Copies the missing batches, and verifies each one's checksum.
-    private func fill(_ copy: Log, from source: Log, _ move: Move) throws(Failure) {
-        let (range, isNew) = try Self.attempt { () throws(LogError) in
+    ///
+    /// - Parameter copied: called with the size of each batch.
+    private func fill(
+        _ copy: Log, from source: Log, _ move: Move, copied: (Int) -> Void = { _ in }
+    ) throws(Failure) {
+        var (range, first) = try Self.attempt { () throws(LogError) in
             let (copied, end) = (try copy.extent, try source.logEndOffset)
             let start = max(copied.endOffset, try source.logStartOffset)
             return (min(start, end)..<end, copied.startOffset == copied.endOffset)
         }
-        var first = isNew
         var batches = LogBatches(of: source, in: range, pieceBytes: Self.pieceBytes)
         while true {
             guard move.scope.isOpen else { throw .cancelled }
             let batch: RecordBatch?
             do throws(LogReadError) { batch = try batches.nextBatch() } catch {
-                throw .failed("\(error)")
+                // Retention may have overtaken the copy, which then starts again where the source does.
+                let (start, end) = try Self.attempt { () throws(LogError) in
+                    (try source.logStartOffset, try copy.logEndOffset)
+                }
+                guard start > max(end, range.lowerBound) else { throw .failed("\(error)") }
+                (range, first) = (start..<max(start, range.upperBound), true)
+                batches = LogBatches(of: source, in: range, pieceBytes: Self.pieceBytes)
+                continue
             }
             let isFirst = exchange(&first, with: false)
             try Self.attempt { () throws(LogError) in
@@ -248,7 +300,20 @@ package final class ReplicaMoves: Sendable {
                 if isFirst, start > .zero { try copy.truncateFully(startingAt: start) }
                 if let batch { try copy.appendAsFollower(batch.bytes) }
             }
-            if batch == nil { return }
+            guard let batch else { return }
+            copied(batch.bytes.count)
+        }
+    }
+
+    /// Blocks until the bytes are paid for, the move is cancelled, or the rate changes.
+    private func pace(_ bytes: Int, _ move: Move, _ throttle: ReplicationThrottle) {
+        var unpaid = bytes
+        while move.scope.isOpen {
+            let now = world.clock.monotonic()
+            throttle.use(bytesPerSecond: view.now.settings.replicas.moveBytesPerSecond)
+            throttle.spend(exchange(&unpaid, with: 0), at: now)
+            if throttle.debtEnd(at: now) == nil { return }
+            world.clock.pause(milliseconds: Self.pauseMilliseconds)
         }
     }
 

@@ -4,7 +4,7 @@ internal import ApusReplication
 internal import ApusWireProtocol
 
 /// AlterReplicaLogDirs, versions 0 to 2 (KIP-113): moves replicas between this broker's log directories.
-/// Answered when the move is noted; DescribeLogDirs shows how far it is. Named with the directory that it is in,
+/// Answered when the move is noted on disk; DescribeLogDirs shows how far it is. Named with the directory that it is in,
 /// a replica stays there.
 ///
 /// A replica that is not here yet is REPLICA_NOT_AVAILABLE: no directory is remembered for later.
@@ -27,6 +27,6 @@ struct AlterReplicaLogDirsHandler: RequestHandler {
                 }
             }
         }
-        call.answer(response)
+        moves.save { [response] in call.answer(response) }
     }
 }

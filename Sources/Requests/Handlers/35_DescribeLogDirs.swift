@@ -81,7 +81,7 @@ struct DescribeLogDirsHandler: RequestHandler {
         partition.partitionIndex = log.topicPartition.partition.rawValue
         partition.isFutureKey = isCopy
         do throws(LogError) {
-            partition.partitionSize = Int64(try log.sizeInBytes)
+            partition.partitionSize = Int64(try log.extent.sizeInBytes)
             if isCopy {
                 let whole = storage.directories.lazy.compactMap { $0.log(log.topicPartition) }.first
                 let end = try whole?.logEndOffset ?? .zero

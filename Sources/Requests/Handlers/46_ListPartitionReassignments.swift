@@ -7,11 +7,10 @@ extension ListPartitionReassignmentsRequest: ForwardedRequest {
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
     package func decide(
-        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
     ) -> Decision<ListPartitionReassignmentsResponse> {
-        machine.listPartitionReassignments(self)
+        machine.listPartitionReassignments(self, balancerStatus: context.balancerStatus)
     }
-
 }
 
 extension ListPartitionReassignmentsResponse: CodedResult {}

@@ -137,7 +137,8 @@ package final class Broker: Sendable {
 
         longPolls = LongPolls(partitions.view)
         let moves = ReplicaMoves(
-            storage: storage, view: partitions.view, publication: publication)
+            storage: storage, view: partitions.view, publication: publication,
+            listDirectory: member.quorum.log.directory)
         routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,

@@ -67,6 +67,17 @@ final class DeclaredSettings: ConfigurationSchema {
         }
     }
 
+    func balanceSettings(in image: MetadataImage) -> BalanceSettings? {
+        let values = image.layers(of: broker).values
+        guard values.bool("cluster.balance.enable") else { return nil }
+        return BalanceSettings(
+            interval: values.int64("cluster.balance.interval.ms"),
+            maxMoves: values.int("cluster.balance.max.moves"),
+            brokerTimeout: values.int64("cluster.balance.broker.timeout.ms"),
+            diskPercent: values.int("cluster.balance.disk.max.percent"),
+            hold: values.int64("cluster.balance.hold.ms"))
+    }
+
     func defaultValue(of name: String, for type: ConfigResourceType) -> String? {
         switch type {
         case .topic:

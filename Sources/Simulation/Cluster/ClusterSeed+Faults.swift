@@ -30,6 +30,8 @@ extension ClusterSeed {
         case .clockJump:
             node.setClock(aheadBy: Int64(random.below(4 * 3_600_000)) - 2 * 3_600_000)
             repairLater(node)
+        // The balancer does that.
+        case .reassign where isBalanced: break
         case .reassign:
             // At least as many as have to be in sync.
             let nodes = scene.nodes.map { Int32($0.id) }.shuffled(using: &random)

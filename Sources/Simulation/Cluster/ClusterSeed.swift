@@ -36,7 +36,11 @@ package final class ClusterSeed: NodesSeed {
     /// Of the victim's disk, from some moment of the random faults.
     var backup: DiskState?
 
-    private static let nodeCount = 3
+    /// See `ClusterSeed+Balance.swift`.
+    let isBalanced: Bool
+    var hasHadOfflineMove = false
+
+    static let replicationFactor = 3
     static let offsetsPartitions = 2
     static let day: Int64 = 86_400_000
     /// Milliseconds within which everyone has to get on when nothing goes wrong any more.
@@ -45,32 +49,37 @@ package final class ClusterSeed: NodesSeed {
     /// - Parameters:
     ///   - incident: in place of the one that the seed chooses.
     ///   - isInterleaved: threads may stop at locks and disk calls. A sabotage that is a race implies it.
+    ///   - isBalanced: there is a fourth node, and the balancer is on. That takes the place of the incident.
     ///   - trace: gets a line for each thing that happens, with its time.
     package init(
         seed: UInt64, sabotage: Sabotage = .none, incident: ClusterIncident? = nil,
-        isInterleaved: Bool = false, trace: (@Sendable (String) -> Void)? = nil
+        isInterleaved: Bool = false, isBalanced: Bool = false,
+        trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         let isInterleaved = isInterleaved || sabotage.isRace
+        self.isBalanced = isBalanced
         incidentRandom = SeededRandom(seed: ~seed)
         let drawn = ClusterIncident.allCases[incidentRandom.below(ClusterIncident.allCases.count)]
         self.incident = incident ?? drawn
         let retention =
-            self.incident == .wrongClock
+            self.incident == .wrongClock && !isBalanced
             ? ["log.retention.ms=\(7 * Self.day)", "log.retention.check.interval.ms=1000"] : []
         var random = SeededRandom(seed: seed)
         let lag = [1000, 5000, 30_000][random.below(3)]
         let session = [1000, 3000, 9000][random.below(3)]
         scene = try ClusterScene(
-            of: Self.nodeCount, seed: random.next(),
+            of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: random.next(),
             overrides: [
                 "replica.lag.time.max.ms=\(lag)", "broker.session.timeout.ms=\(session)",
                 "broker.heartbeat.interval.ms=\(session / 4)",
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
-                "default.replication.factor=\(Self.nodeCount)", "min.insync.replicas=2",
-            ] + retention + (isInterleaved ? SideLoad.settings : []), sabotage: sabotage,
+                "default.replication.factor=\(Self.replicationFactor)", "min.insync.replicas=2",
+            ] + retention + (isInterleaved ? SideLoad.settings : [])
+                + (isBalanced ? Self.balanceSettings : []), sabotage: sabotage,
             isInterleaved: isInterleaved, trace: trace)
         let topic = ReplicatedTopic(
-            "topic", partitions: 1 + random.below(4), isFlushed: random.chance(3),
+            "topic", partitions: (isBalanced ? 2 : 1) + random.below(4),
+            isFlushed: random.chance(3),
             judge: scene.judge)
         var producers: [ClusterProducer] = []
         var consumers: [ClusterConsumer] = []
@@ -98,24 +107,28 @@ package final class ClusterSeed: NodesSeed {
             pace: [50...1000, 500...5000, 3000...12_000][random.below(3)],
             duration: Int64(10_000 + random.below(30_000)), &random)
         sideLoad =
-            isInterleaved ? SideLoad(beside: topic.name, in: scene, seed: random.next()) : nil
+            isInterleaved && !isBalanced
+            ? SideLoad(beside: topic.name, in: scene, seed: random.next()) : nil
         self.random = random
         committedBatches = CommittedBatchCheck(topic, in: scene)
-        victim = scene.nodes[incidentRandom.below(Self.nodeCount)]
+        victim = scene.nodes[incidentRandom.below(scene.nodes.count)]
     }
 
     /// Throws the first thing that was illegal.
     package func run() throws(Violation) -> BrokerSeed.Outcome {
         let start = scene.agenda.now
         defer { stopClients() }
-        scene.whenMetadataChanges = { [unowned self] in excuseLosses($0) }
+        scene.whenMetadataChanges = { [unowned self] in
+            excuseLosses($0)
+            if isBalanced { checkMoves($0) }
+        }
         try begin()
         scheduleMachineEvents()
         if let sideLoad { beginRaces(sideLoad) }
         try suffer()
         if let sideLoad { try endRaces(sideLoad) }
         try heal()
-        try undergoIncident()
+        if isBalanced { try undergoBalancing() } else { try undergoIncident() }
         if sideLoad?.random.chance(4) == true { try replaceBroker() }
         try audit()
         try stopAll()
@@ -139,11 +152,12 @@ package final class ClusterSeed: NodesSeed {
     private func begin() throws(Violation) {
         scene.fabric.weather = .calm
         // Nodes that found the cluster themselves keep the voters and their addresses in the metadata log.
-        if incidentRandom.chance(2) {
+        if !isBalanced, incidentRandom.chance(2) {
             for node in scene.nodes { node.change { $0 = DiskState() } }
         }
-        for node in scene.nodes { node.start() }
-        try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
+        let founders = scene.nodes.prefix(Self.replicationFactor)
+        for node in founders { node.start() }
+        try scene.within(Self.healing, "the nodes start") { founders.allSatisfy(\.isUp) }
         scene.onLoop { [asker] in asker.start() }
         try makeTopic()
         if sideLoad != nil { for request in SideLoad.topics { try create(request) } }
@@ -160,11 +174,12 @@ package final class ClusterSeed: NodesSeed {
             for consumer in consumers { consumer.start() }
         }
         try waitForReplicas()
+        for node in scene.nodes.dropFirst(founders.count) { startLater(node) }
     }
 
     private func makeTopic() throws(Violation) {
         let request = CreateTopicsRequest(
-            topic.name, partitions: topic.histories.count, replicas: Self.nodeCount,
+            topic.name, partitions: topic.histories.count, replicas: Self.replicationFactor,
             configuration: [
                 ("min.insync.replicas", "\(topic.minimumInSync)"),
                 ("unclean.leader.election.enable", "false"),
@@ -223,7 +238,8 @@ package final class ClusterSeed: NodesSeed {
             topic: topic.name, partition: PartitionIndex(Int32(partition)))
         try scene.eventually(within: Self.healing) {
             let standing = scene.nodes.image?.partition(asked)
-            if let standing, standing.replicas.count == Self.nodeCount, !standing.isBeingReassigned
+            if let standing, standing.replicas.count == Self.replicationFactor,
+                !standing.isBeingReassigned
             {
                 return nil
             }
@@ -259,7 +275,7 @@ package final class ClusterSeed: NodesSeed {
         let (before, topics) = (producers.map(\.settledCount), passing.number)
         let answers = consumers.map(\.answerCount) + committers.map(\.answerCount)
         // A client may have a dead connection to each node, and finds that out by waiting.
-        let patience = Int64(Self.nodeCount + 1) * ClusterLink.patience
+        let patience = Int64(scene.nodes.count + 1) * ClusterLink.patience
         try scene.within(patience, "every client gets on") {
             passing.number > topics && zip(producers, before).allSatisfy { $0.settledCount > $1 }
                 && zip(consumers.map(\.answerCount) + committers.map(\.answerCount), answers)
@@ -267,7 +283,9 @@ package final class ClusterSeed: NodesSeed {
         }
         passing.stop()
         try sideLoad?.finish(within: patience)
-        for partition in topic.histories.indices { try restoreReplicas(of: partition) }
+        for partition in topic.histories.indices where !isBalanced {
+            try restoreReplicas(of: partition)
+        }
         try waitForReplicas()
         for producer in producers { producer.finish() }
         try scene.within(Self.healing, "producers settle what they made") {

@@ -14,6 +14,22 @@ extension [TaggedField] {
             sort { $0.tag < $1.tag }
         }
     }
+
+    /// Empty if the field is absent or malformed.
+    fileprivate var apusStrings: [String] {
+        get {
+            guard let field = apusField else { return [] }
+            var reader = ByteReader(field)
+            return (try? reader.readStrings(compact: true)) ?? []
+        }
+        set {
+            var writer = ByteWriter()
+            writer.write(elementCount: newValue.count, compact: true)
+            for text in newValue { writer.write(string: text, compact: true) }
+            let field = writer.finish()
+            apusField = newValue.isEmpty ? nil : field
+        }
+    }
 }
 
 extension ElectLeadersRequest {
@@ -61,17 +77,15 @@ extension ElectLeadersResponse {
 extension DescribeLogDirsResponse.DescribeLogDirsResult {
     /// The directories in this log directory that hold committed records which a replica truncated.
     package var truncatedTails: [String] {
-        get {
-            guard let field = unknownTaggedFields.apusField else { return [] }
-            var reader = ByteReader(field)
-            return (try? reader.readStrings(compact: true)) ?? []
-        }
-        set {
-            var writer = ByteWriter()
-            writer.write(elementCount: newValue.count, compact: true)
-            for name in newValue { writer.write(string: name, compact: true) }
-            let field = writer.finish()
-            unknownTaggedFields.apusField = newValue.isEmpty ? nil : field
-        }
+        get { unknownTaggedFields.apusStrings }
+        set { unknownTaggedFields.apusStrings = newValue }
+    }
+}
+
+extension ListPartitionReassignmentsResponse {
+    /// What the controller's balancer does or waits for, a sentence each. Empty while it is off.
+    package var balancerStatus: [String] {
+        get { unknownTaggedFields.apusStrings }
+        set { unknownTaggedFields.apusStrings = newValue }
     }
 }

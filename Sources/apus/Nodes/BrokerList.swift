@@ -6,7 +6,10 @@ enum BrokerCommands {
     static var family: CommandFamily {
         CommandFamily(
             word: "broker",
-            commands: [("list", BrokerList.self), ("unregister", BrokerUnregister.self)])
+            commands: [
+                ("list", BrokerList.self), ("decommission", BrokerDecommission.self),
+                ("unregister", BrokerUnregister.self),
+            ])
     }
 }
 

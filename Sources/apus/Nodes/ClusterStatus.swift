@@ -58,6 +58,7 @@ struct ClusterStatus: ClusterCommand {
             ])
         }
         table.write(to: output)
+        for sentence in health.balancer { output.write(line: "balancer: \(sentence)") }
         if health.problems.isEmpty { output.write(line: "healthy", .green) }
         for problem in health.problems { output.write(line: problem, .red) }
     }
@@ -79,6 +80,7 @@ struct ClusterStatus: ClusterCommand {
             entry.end(line: false)
         }
         object.add("problems", each: health.problems) { output.writeJSON($0) }
+        object.add("balancer", each: health.balancer) { output.writeJSON($0) }
         object.add("warnings", each: health.warnings) { output.writeJSON($0) }
         object.end()
     }
@@ -88,6 +90,8 @@ struct ClusterStatus: ClusterCommand {
 private struct ClusterHealth {
     let metadata: ClusterMetadata
     let brokers: [BrokerDescription]
+    /// What the balancer does or waits for. That is not a matter of health.
+    let balancer: [String]
     private let directories: [LogDirectoryUse]
     private let findings: [Finding]
 
@@ -121,6 +125,7 @@ private struct ClusterHealth {
             }
         }
         findings = facts.findings
+        balancer = facts.hasController ? (try? await session.admin.balancerStatus()) ?? [] : []
     }
 
     var partitionCount: Int { metadata.topics.reduce(0) { $0 + $1.partitions.count } }

@@ -1,3 +1,4 @@
+internal import ApusBalancing
 internal import ApusClient
 internal import ApusPrimitives
 
@@ -11,8 +12,8 @@ struct PartitionReassign: ClusterCommand {
           --drain BROKER          moves all replicas off a broker; may be repeated
           --to BROKER,...         places replicas on these brokers only
           --replicas N            the new replication factor
-          --balance               evens out replicas and leaders, as after a broker was
-                                  added
+          --balance               evens out each topic's replicas, bytes and leaders, as
+                                  after a broker was added
           --file FILE             the JSON file that kafka-reassign-partitions.sh takes
           --cancel                cancels reassignments in progress
           --execute               applies the change; the default is a dry run
@@ -80,8 +81,8 @@ struct PartitionReassign: ClusterCommand {
         case .cancel: return try await cancel(known, session)
         case .file(let path):
             let targets = try ReassignmentFile.read(path, session.shell.files)
-            try await session.admin.brokers().check(Set(targets.values.joined()))
-            let current = try await session.replicas(in: known.topics)
+            try await session.admin.brokers().map(\.id).check(Set(targets.values.joined()))
+            let current = try await session.targetReplicas().replicas
             let steps = try targets.map { id, target in
                 guard let current = current[id] else { throw ClientError.missing(.partition(id)) }
                 return ReassignmentPlan.Step(partition: id, current: current, target: target)
@@ -90,7 +91,7 @@ struct PartitionReassign: ClusterCommand {
         case .wish(let wish):
             let plan = try ReassignmentPlan(
                 wish, for: try selections.partitions(in: known),
-                in: try await session.replicas(in: known.topics), try await session.admin.brokers())
+                in: try await session.layout(ReplicaSizes(session)))
             return try await plan.run(session, executes: executes)
         }
     }
@@ -128,13 +129,7 @@ extension [PartitionSelection] {
 extension ReassignmentPlan {
     /// Shows the plan, and with `executes` has the cluster begin it.
     func run(_ session: ClusterSession, executes: Bool) async throws -> ExitCode {
-        var failures: [TopicPartition: ClientError] = [:]
-        if executes, !steps.isEmpty {
-            failures = try await session.admin.reassign(
-                Dictionary(
-                    steps.map { ($0.partition, cancels ? nil : $0.target) },
-                    uniquingKeysWith: { first, _ in first }))
-        }
+        let failures = executes ? try await start(session) : [:]
         let code = failures.sorted { $0.key < $1.key }.reduce(ExitCode.success) {
             $0.combined(with: session.say($1.value))
         }
@@ -155,6 +150,7 @@ extension ReassignmentPlan {
                 object.add("current", each: step.current) { output.write(Int64($0.rawValue)) }
                 object.add("new", each: step.target) { output.write(Int64($0.rawValue)) }
                 object.add("executed", isBegun(step.partition))
+                object.add("bytes", step.bytes)
                 object.end()
             }
             return
@@ -168,6 +164,9 @@ extension ReassignmentPlan {
             ])
         }
         table.write(to: output)
+        if let bytes, bytes > 0 {
+            output.write("\(Cell.bytes(bytes).shown(isHuman: true)) to copy\n")
+        }
         guard let begun else {
             return output.write("nothing was changed; the same command with --execute does it\n")
         }

@@ -1,3 +1,4 @@
+internal import ApusBalancing
 internal import ApusClient
 internal import ApusPrimitives
 
@@ -7,12 +8,16 @@ struct ReassignmentPlan {
         let partition: TopicPartition
         let current: [BrokerID]
         let target: [BrokerID]
+        /// What the new replicas have to copy; nil if the plan does not come from sizes.
+        var bytes: Int64?
     }
 
     /// In the order of the partitions; none where nothing changes.
     let steps: [Step]
     /// What is under way is taken back.
     let cancels: Bool
+    /// False if no replication factor is meant to change. The controller then catches a plan from outdated metadata.
+    private var mayResize = true
 
     init(_ steps: [Step], cancels: Bool = false) {
         self.steps = steps.filter { cancels || $0.current != $0.target }.sorted {
@@ -28,86 +33,72 @@ struct ReassignmentPlan {
         var drained: Set<BrokerID> = []
         /// nil for as many replicas as there are.
         var count: Int?
-        /// Brokers are to have as many replicas as each other, and to lead as many partitions.
+        /// Replicas, bytes and leaders are to be evened out.
         var isEven = false
     }
 
-    /// - Parameters:
-    ///   - partitions: those that are meant.
-    ///   - held: the replicas of all partitions of the cluster, for they show how much each broker has.
-    /// - Throws: where there are not enough brokers.
+    /// - Parameter partitions: those that may move. The others count towards their brokers' load.
+    /// - Throws: if there are not enough brokers with room.
     init(
-        _ wish: Wish, for partitions: [TopicPartition], in held: [TopicPartition: [BrokerID]],
-        _ brokers: [BrokerDescription]
+        _ wish: Wish, for partitions: [TopicPartition], in layout: ClusterLayout
     ) throws(ClientError) {
-        let active = Set(brokers.lazy.filter { !$0.isFenced }.map(\.id))
-        let candidates = (wish.brokers ?? active).subtracting(wish.drained)
-        try brokers.check(candidates)
-        try brokers.check(wish.drained.subtracting(held.values.joined()))
-        var load: [BrokerID: Int] = [:]
-        for replica in held.values.joined() { load[replica, default: 0] += 1 }
-        let silent = Set(brokers.lazy.filter(\.isFenced).map(\.id)).subtracting(wish.drained)
-        let racks = Dictionary(
-            brokers.compactMap { broker in broker.rack.map { (broker.id, $0) } },
-            uniquingKeysWith: { first, _ in first })
-        var spread = ReplicaSpread(
-            candidates: candidates, settled: wish.brokers == nil ? silent : [], racks: racks,
-            load: load)
-        var steps: [Step] = []
-        for id in partitions.sorted() {
-            guard let current = held[id] else { throw .missing(.partition(id)) }
-            if !wish.drained.isEmpty, wish.drained.isDisjoint(with: current) { continue }
-            let count = wish.count ?? current.count
-            guard let target = spread.place(current, count: count) else {
-                let verb = candidates.count == 1 ? "is" : "are"
-                throw .invalid(
-                    "partition \(id) is to have \(count.counted("replica")), and there \(verb) only "
-                        + "\(candidates.count.counted("broker")) for them")
-            }
-            steps.append(Step(partition: id, current: current, target: target))
+        var layout = layout
+        let registered = layout.brokers.map(\.id)
+        let holders = layout.topics.lazy.flatMap(\.partitions).flatMap(\.replicas)
+        try registered.check(wish.brokers?.subtracting(wish.drained) ?? [])
+        try registered.check(wish.drained.subtracting(holders))
+        for (index, id) in registered.enumerated()
+        where wish.drained.contains(id) || wish.brokers?.contains(id) == false {
+            layout.brokers[index].state = .leaving
         }
-        self.init(wish.isEven ? Self.even(steps, in: held, candidates, racks) : steps)
-    }
-
-    private static func even(
-        _ steps: [Step], in held: [TopicPartition: [BrokerID]], _ candidates: Set<BrokerID>,
-        _ racks: [BrokerID: String]
-    ) -> [Step] {
-        var planned = held
-        for step in steps { planned[step.partition] = step.target }
-        var balance = ReplicaBalance(
-            candidates: candidates, racks: racks, partitions: planned.values)
-        var targets = steps.map(\.target)
-        balance.even(&targets)
-        return zip(steps, targets).map { step, target in
-            Step(partition: step.partition, current: step.current, target: target)
-        }
-    }
-}
-
-extension [BrokerDescription] {
-    /// Throws for one of `named` that is not among them.
-    func check(_ named: Set<BrokerID>) throws(ClientError) {
-        guard let unknown = named.subtracting(map(\.id)).min() else { return }
-        throw .invalid("broker \(unknown) is not registered; apus broker list shows all brokers")
-    }
-}
-
-extension ClusterSession {
-    /// The replicas of every partition; where they are changing, those that it is getting.
-    func replicas(
-        in topics: [ClusterMetadata.Topic]
-    ) async throws -> [TopicPartition: [BrokerID]] {
-        var replicas: [TopicPartition: [BrokerID]] = [:]
-        for topic in topics {
-            for partition in topic.partitions {
+        let meant = Set(partitions)
+        var counts: [TopicPartition: Int] = [:]
+        for (place, topic) in layout.topics.enumerated() {
+            layout.topics[place].partitions = topic.partitions.map { partition in
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
-                replicas[id] = partition.replicas
+                var partition = partition
+                partition.isMovable =
+                    meant.contains(id)
+                    && (wish.drained.isEmpty || !wish.drained.isDisjoint(with: partition.replicas))
+                partition.replicaCount = wish.count ?? partition.replicaCount
+                counts[id] = partition.replicaCount
+                return partition
             }
         }
-        for change in try await admin.reassignments() {
-            replicas[change.partition] = change.replicas.filter { !change.removing.contains($0) }
+        let plan = wish.isEven ? BalancePlan(layout) : BalancePlan(layout, .replicas)
+        if let id = plan.unplaced.first, let count = counts[id] {
+            let open = layout.brokers.count { $0.state == .open }
+            throw .invalid(
+                "partition \(id) is to have \(count.counted("replica")), and "
+                    + (open < count
+                        ? "there \(open == 1 ? "is" : "are") only \(open.counted("broker")) for them"
+                        : "too few brokers have room for them"))
         }
-        return replicas
+        self.init(
+            plan.moves.map { move in
+                Step(
+                    partition: move.partition, current: move.current, target: move.target,
+                    bytes: move.added.total { _ in move.bytes })
+            })
+        mayResize = wish.count != nil
+    }
+
+    /// What all new replicas have to copy.
+    var bytes: Int64? { steps.total(\.bytes) }
+
+    /// Has the cluster begin it. Returns the partitions for which that was refused.
+    func start(_ session: ClusterSession) async throws -> [TopicPartition: ClientError] {
+        try await session.admin.reassign(
+            Dictionary(
+                steps.map { ($0.partition, cancels ? nil : $0.target) },
+                uniquingKeysWith: { first, _ in first }), mayResize: mayResize)
+    }
+}
+
+extension [BrokerID] {
+    /// Throws for one of `named` that is not among these registered brokers.
+    func check(_ named: Set<BrokerID>) throws(ClientError) {
+        guard let unknown = named.subtracting(self).min() else { return }
+        throw .invalid("broker \(unknown) is not registered; apus broker list shows all brokers")
     }
 }

@@ -127,8 +127,8 @@ struct TopicAlter: ClusterCommand {
             let known = try await session.cluster.describe(topics: nil, by: session.deadline)
             let partitions = try known.topic(topic).partitionIDs
             let plan = try ReassignmentPlan(
-                wish, for: partitions, in: try await session.replicas(in: known.topics),
-                try await session.admin.brokers())
+                wish, for: partitions,
+                in: try await session.layout(ReplicaSizes(session)))
             return try await plan.run(session, executes: executes)
         }
         if let partitions {

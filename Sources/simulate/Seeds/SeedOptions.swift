@@ -8,7 +8,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|transactions|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
+        "simulate [cluster|balance|transactions|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject

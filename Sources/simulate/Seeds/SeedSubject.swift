@@ -5,6 +5,7 @@ enum SeedSubject: String {
     /// Not named: what follows the program's name are options.
     case broker = ""
     case cluster
+    case balance
     case transactions
     case client
     case quorum
@@ -15,7 +16,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .transactions, .client: Sabotage.allCases.map(\.rawValue)
+        case .broker, .cluster, .balance, .transactions, .client: Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
     }
@@ -34,11 +35,12 @@ enum SeedSubject: String {
                 try BrokerSeed(seed: seed, sabotage: sabotage, trace: trace).run(),
                 try BusySeed(seed: seed, sabotage: sabotage, trace: trace).run(),
             ]
-        case .cluster:
+        case .cluster, .balance:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
             runs = [
                 try ClusterSeed(
-                    seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
+                    seed: seed, sabotage: sabotage, isInterleaved: isInterleaved,
+                    isBalanced: self == .balance, trace: trace
                 ).run()
             ]
         case .transactions:

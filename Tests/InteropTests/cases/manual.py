@@ -29,6 +29,7 @@ PAGES = {
     "README.md": "",
     "docs/install.md": "",
     "docs/cluster.md": "",
+    "docs/balancing.md": BROKER,
     "docs/storage.md": BROKER,
     "docs/durability.md": BROKER,
     "docs/transactions.md": f"{BROKER}\n{shlex.join([sys.executable, '-c', OPEN_TRANSACTION])}",

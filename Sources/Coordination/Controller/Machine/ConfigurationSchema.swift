@@ -25,6 +25,9 @@ package protocol ConfigurationSchema: Sendable {
     /// other is left, at the price of records (`unclean.leader.election.enable`).
     func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool
 
+    /// The balancer's settings in a cluster like `image`; nil if it is off.
+    func balanceSettings(in image: MetadataImage) -> BalanceSettings?
+
     /// What APPEND and SUBTRACT start from while the setting was not set.
     func defaultValue(of name: String, for type: ConfigResourceType) -> String?
 

@@ -119,7 +119,7 @@ extension ControllerMachine {
 
     /// The partitions that are being reassigned, of those that are named, or of all.
     package func listPartitionReassignments(
-        _ request: ListPartitionReassignmentsRequest
+        _ request: ListPartitionReassignmentsRequest, balancerStatus: [String] = []
     ) -> Decision<ListPartitionReassignmentsResponse> {
         let named = request.topics.map { topics in
             Dictionary(
@@ -130,7 +130,7 @@ extension ControllerMachine {
             named.map { $0.keys.sortedTexts.compactMap { image.topic(named: $0) } }
             ?? Array(image.topicsByName)
         var response = ListPartitionReassignmentsResponse()
-        response.errorMessage = nil
+        (response.errorMessage, response.balancerStatus) = (nil, balancerStatus)
         response.topics = topics.compactMap { topic in
             let wanted = named?[topic.name]
             var answer = ListPartitionReassignmentsResponse.OngoingTopicReassignment()

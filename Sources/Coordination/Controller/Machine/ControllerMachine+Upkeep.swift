@@ -12,7 +12,7 @@ package struct LeaderlessPartition: Hashable, Sendable {
 /// What the active controller does without being asked.
 extension ControllerMachine {
     /// Whether something may be to be done once the record is in the log: a partition has no leader, a broker
-    /// has come or is unregistered, an internal topic was made or has got new replicas, or a setting says otherwise who may lead.
+    /// has come or is unregistered, an internal topic was made or has got new replicas, or a setting of elections or of the balancer has changed.
     package func callsForUpkeep(_ record: MetadataRecord) -> Bool {
         switch record {
         case .partitionChange(let change):
@@ -27,9 +27,19 @@ extension ControllerMachine {
         case .topic(let topic): TopicName.isInternal(topic.name)
         case .config(let setting):
             [MetadataImage.minimumSetting, "unclean.leader.election.enable"].contains(setting.name)
+                || setting.name.hasPrefix("cluster.balance.")
         case .featureLevel, .unregisterBroker: true
         default: false
         }
+    }
+
+    /// Lets the first replicas lead again, for about a thousand partitions at a time.
+    func electPreferredLeaders() -> Decision<ElectLeadersResponse> {
+        // A single broker already leads all its partitions.
+        if image.brokers.count < 2 { return Decision(ElectLeadersResponse()) }
+        var request = ElectLeadersRequest()
+        request.topicPartitions = nil
+        return electLeaders(request, limit: 1000)
     }
 
     // MARK: Unclean elections

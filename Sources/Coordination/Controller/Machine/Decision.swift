@@ -38,14 +38,17 @@ package struct DecisionContext: Sendable {
     package let kraftVersion: Int16
     /// Voters that may not know `kraft.version` 1.
     package let unreadyVoters: @Sendable () -> [BrokerID]
+    /// See `BalanceDriver.status`.
+    package let balancerStatus: [String]
 
     package init(
         random: any RandomSource, nextOffset: Offset,
         isLiving: @escaping @Sendable (BrokerID) -> Bool = { _ in false },
         isHeard: @escaping @Sendable (BrokerID) -> Bool = { _ in true },
         otherVoters: @escaping @Sendable () -> [BrokerID] = { [] }, kraftVersion: Int16 = 1,
-        unreadyVoters: @escaping @Sendable () -> [BrokerID] = { [] }
+        unreadyVoters: @escaping @Sendable () -> [BrokerID] = { [] }, balancerStatus: [String] = []
     ) {
+        self.balancerStatus = balancerStatus
         self.kraftVersion = kraftVersion
         self.unreadyVoters = unreadyVoters
         self.random = random

@@ -1,0 +1,105 @@
+import ApusPrimitives
+import ApusTestSupport
+import ApusWireProtocol
+import Testing
+
+@testable import ApusServer
+@testable import ApusSettings
+@testable import apus
+
+@Suite("Balancing and decommissioning, on a cluster") struct BalanceTests {
+    private let cluster: ClusterFixture
+
+    /// Three nodes, and six partitions of two replicas that leave the third one out.
+    init() async throws {
+        // The disk of the machine may be nearly full.
+        cluster = try ClusterFixture(
+            of: 3, ["cluster.balance.disk.max.percent=100"], quorum: .found(at: [1, 2, 3]))
+        try cluster.formatWithVoters([1, 2, 3])
+        try cluster.start([1, 2, 3])
+        _ = try await cluster.apus("cluster", "--wait-healthy", of: 1)
+    }
+
+    private func createTopic() async throws {
+        try await settle { try await cluster.apus("broker", "list", of: 1).count == 3 }
+        try await setCordon(of: "3", to: "*")
+        _ = try await cluster.apus(
+            "topic", "create", "t", "--partitions", "6", "--replicas", "2", of: 1)
+        try await settle { try await held() == [6, 6, 0] }
+    }
+
+    private func setCordon(of broker: String, to value: String) async throws {
+        _ = try await cluster.apus(
+            "config", "set", "--broker", broker, "cordoned.log.dirs=\(value)", of: 1)
+    }
+
+    private func held(_ field: String = "partitions") async throws -> [Int?] {
+        try await cluster.apus("broker", "list", of: 1).map { $0[field] as? Int }
+    }
+
+    private func run(_ words: String...) async -> (code: ExitCode, output: String, errors: String) {
+        await cluster.run(words, at: cluster.nodes[1]?.listeners[0].port ?? 0)
+    }
+
+    @Test("the balancer fills a broker once it is on, and says why")
+    func fill() async throws {
+        try await createTopic()
+        try await setCordon(of: "3", to: "")
+        _ = try await cluster.apus(
+            "config", "set", "--all-brokers", "cluster.balance.enable=true",
+            "cluster.balance.interval.ms=100", of: 1)
+        try await settle {
+            let (replicas, leaders) = (try await held(), try await held("leads"))
+            return replicas == [4, 4, 4] && !leaders.contains(0)
+        }
+        try await settle { await run("cluster").output.contains("balancer: nothing to move\n") }
+        #expect(cluster.log.all.contains { $0.contains("to spread its topic evenly") })
+    }
+
+    @Test("a broker is drained, loses its vote, and is unregistered after it has stopped")
+    func decommission() async throws {
+        try await createTopic()
+        try await settle {
+            await run("partition", "reassign", "--balance").output == "nothing to do\n"
+        }
+        let refused = await run("broker", "decommission", "2")
+        #expect(refused.code == .failed && refused.errors.contains("only 1 broker for them"))
+        try await setCordon(of: "3", to: "")
+
+        // A run that is interrupted at once only starts the moves.
+        let shell = Shell(
+            files: PosixFileSystem(), input: Input(.memory([])), output: Output(.memory),
+            errors: Output(.memory), workingDirectory: "/")
+        shell.stop.make()
+        let address = "127.0.0.1:\(try #require(cluster.nodes[1]).listeners[0].port)"
+        try await settle {
+            _ = await Apus.run(
+                ["broker", "decommission", "2", "-b", address, "--timeout", "10m"], shell)
+            shell.output.flush()
+            return shell.output.contents.text?.contains("stop broker 2 now") == true
+        }
+        #expect(shell.errors.contents.text?.contains("the same command finishes the job") == true)
+        #expect(try await held() == [6, 0, 6])
+        #expect(try await cluster.quorum(asked: 1).voters.keys.sorted() == [1, 3])
+
+        cluster.stop(2)
+        let last = await run("broker", "decommission", "2")
+        #expect(last.code == .success && last.output.hasSuffix("broker 2 is decommissioned\n"))
+        try await settle { try await held() == [6, 6] }
+        #expect(
+            await run("broker", "decommission", "2").output
+                == "broker 2 is not part of the cluster\n")
+    }
+}
+
+@Suite("The time left for a drain") struct CopyEstimateTests {
+    @Test("it follows the average rate, and starts again if the bytes grow")
+    func estimate() {
+        var estimate = CopyEstimate()
+        let left = zip([1000, 1000, 800, 2000, 1500], 0...).map { bytes, second in
+            estimate.milliseconds(
+                for: bytes, at: MonotonicTime(nanoseconds: second * 1_000_000_000))
+        }
+        #expect(left == [nil, nil, 8000, nil, 3000])
+    }
+}
