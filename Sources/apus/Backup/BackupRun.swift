@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusWireProtocol
 
 /// One run of `apus backup`: updates a manifest and its files, and commits them at the end.
 ///
@@ -25,6 +26,7 @@ struct BackupRun {
 
     private let session: ClusterSession
     private let directory: ClusterBackupDirectory
+    private let isFull: Bool
     private var copier: RecordCopier
     private var cluster: Cluster { session.cluster }
 
@@ -34,28 +36,39 @@ struct BackupRun {
         into directory: ClusterBackupDirectory, isFull: Bool, transactionWait: Int64,
         _ session: ClusterSession
     ) async throws -> (backup: ClusterBackup, copiedBytes: Int) {
-        let clusterID = try await session.cluster.describe(topics: []).clusterID ?? ""
+        let metadata = try await session.cluster.describe(topics: nil)
+        let clusterID = metadata.clusterID ?? ""
         let previous = try directory.manifest() ?? ClusterBackup(clusterID: clusterID)
         guard previous.clusterID.exact == clusterID.exact else {
             throw BackupFailure(
                 "\(directory.path) is a backup of cluster \(previous.clusterID), and this is cluster "
                     + "\(clusterID); name a new directory")
         }
+        if metadata.topics.contains(where: { RestoreMarker($0.name) != nil }) {
+            session.note(
+                "the cluster has an unfinished restore; the backup may lack records, and have "
+                    + "temporary topic settings")
+        }
         try directory.removeUnlisted()
         // After a failure this gives the space back. If it fails too, the next run does it.
         defer { try? directory.removeUnlisted() }
         var run = BackupRun(
-            session: session, directory: directory,
+            session: session, directory: directory, isFull: isFull,
             copier: RecordCopier(previous, directory, transactionWait: transactionWait, session))
-        try await run.forgetUnusableRecords(isFull: isFull)
+        try await run.forgetUnusableRecords()
         run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster))
         try await run.copyConsistently()
         run.copier.backup.id = .random(PosixRandom())
         try directory.commit(run.copier.backup, written: run.copier.writtenFiles)
+        for name in run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()) {
+            session.note(
+                "topic \"\(name)\" was compacted while it was copied, so a restore may bring "
+                    + "deleted keys back; raise its delete.retention.ms, and back up with --full")
+        }
         return (run.copier.backup, run.copier.copiedBytes)
     }
 
-    private mutating func forgetUnusableRecords(isFull: Bool) async throws {
+    private mutating func forgetUnusableRecords() async throws {
         let (now, before) = (cluster.clock.wall(), copier.backup.topics)
         if before.isEmpty { return }
         let current = try await Admin(cluster).settings(of: before.map(\.name))
@@ -147,6 +160,21 @@ struct BackupRun {
         if !isSame { throw Interference(reason: "topics keep being created, deleted or enlarged") }
     }
 
+    /// Those of the unlisted topics that this user may not describe. The others do not exist.
+    private func hiddenTopics(among names: Set<String>) async throws -> Set<String> {
+        if names.isEmpty { return [] }
+        let named = try await cluster.describe(topics: names.sorted())
+        return try names.filter { name in
+            do { _ = try named.topic(name) } catch let error as ClientError {
+                guard error.isMissing || error.code == .topicAuthorizationFailed else {
+                    throw error
+                }
+                return !error.isMissing
+            }
+            throw Interference(reason: "topic \"\(name)\" exists, but the cluster does not list it")
+        }
+    }
+
     /// Makes the manifest list these topics. Records are kept for those whose id is the same.
     private mutating func adopt(_ topics: [ClusterMetadata.Topic]) async throws {
         let settings =
@@ -167,8 +195,15 @@ struct BackupRun {
                     $0.source != .own && ClusterBackup.Topic.keptDefaults.contains($0.name)
                 }, copiedSince: same?.copiedSince ?? cluster.clock.wall())
         }
+        let hidden = try await hiddenTopics(among: Set(known.keys).subtracting(topics.map(\.name)))
+        if let name = hidden.min(), !isFull {
+            throw BackupFailure(
+                "the backup has topic \"\(name)\", which this user may not describe; allow that, "
+                    + "or add --full to drop the topic from the backup")
+        }
         for (name, topic) in known.sorted(by: { $0.key < $1.key }) {
-            session.note("topic \"\(name)\" was deleted; its records are removed from the backup")
+            let fate = hidden.contains(name) ? "is hidden from this user" : "was deleted"
+            session.note("topic \"\(name)\" \(fate); its records are removed from the backup")
             for partition in topic.partitions { copier.forgetRecords(of: partition) }
         }
         copier.backup.topics = adopted

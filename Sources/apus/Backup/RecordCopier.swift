@@ -20,6 +20,8 @@ struct RecordCopier {
     private let transactionWait: Int64
     /// The partitions whose `lastBatch` is from an earlier run, and has not been found again yet.
     private var unconfirmed: Set<TopicPartition>
+    /// The topics in which compaction has removed records after some that were copied earlier.
+    private var overtaken: Set<String> = []
     /// Is shown every batch while the end of the backup is copied.
     private var cut: TransactionCut?
     private var cluster: Cluster { session.cluster }
@@ -47,6 +49,12 @@ struct RecordCopier {
     mutating func forgetRecords(of partition: TopicPartition) {
         backup.partitions[partition] = nil
         unconfirmed.remove(partition)
+    }
+
+    /// The topics in which a tombstone may have expired after its key's value was copied.
+    func topicsThatMayLackTombstones(at now: Timestamp) -> [String] {
+        backup.topics.filter { overtaken.contains($0.name) && $0.mayLackTombstones(at: now) }
+            .map(\.name)
     }
 
     /// Drops what the cluster has deleted. Throws if a log ends before what the backup has of it.
@@ -207,6 +215,7 @@ struct RecordCopier {
             if next >= end { break }
             if header.baseOffset > next || header.recordCount <= header.lastOffsetDelta {
                 try expectNoGap(in: partition)
+                if !backup[partition].files.isEmpty { overtaken.insert(partition.topic) }
             }
             guard header.baseOffset < end else {
                 next = end

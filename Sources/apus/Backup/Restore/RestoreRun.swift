@@ -13,7 +13,8 @@ final class RestoreRun {
     /// What a topic has until all records are restored.
     private static let loadingSettings = [
         "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1",
-        "max.message.bytes": "\(1 << 30)", "message.timestamp.type": "CreateTime",
+        "max.message.bytes": "\(1 << 30)", "segment.bytes": "\(1 << 30)",
+        "message.timestamp.type": "CreateTime",
         "message.timestamp.before.max.ms": "\(Int64.max)",
         "message.timestamp.after.max.ms": "\(Int64.max)",
     ]

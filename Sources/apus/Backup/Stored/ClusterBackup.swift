@@ -37,7 +37,8 @@ struct ClusterBackup: Sendable {
         /// defaults for these could delete what was just restored.
         static let keptDefaults: Set = [
             "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
-            "min.compaction.lag.ms", "max.message.bytes", "message.timestamp.type",
+            "min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes",
+            "message.timestamp.type",
         ]
 
         var partitions: [TopicPartition] {

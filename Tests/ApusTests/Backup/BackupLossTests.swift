@@ -1,0 +1,100 @@
+internal import ApusBrokerHarness
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusTestSupport
+internal import Testing
+
+@testable internal import apus
+
+@Suite("What a backup or a restore could lose unnoticed") struct BackupLossTests {
+    @Test("a topic that the user may no longer see is not dropped as if it was deleted")
+    func hiddenTopic() async throws {
+        let source = try Desk([
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true",
+        ])
+        let path = source.place.path + "/backup"
+        await source("topic create a")
+        await source("produce a", input: "1\n")
+        await source("backup \(path)")
+        await source("acl add --allow User:bob --operation read --topic a")
+        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
+        while await !source("topic list --names").isEmpty {
+            try #require(ContinuousClock.now < end)
+        }
+
+        let refused = await source.run("backup \(path)")
+        #expect(refused.code == .failed && refused.errors.contains("may not describe"))
+        #expect(try await checkedRecords(in: path) == 1)
+        let forced = await source.run("backup \(path) --full")
+        #expect(forced.code == .success && !forced.errors.contains("was deleted"))
+        #expect(try await checkedRecords(in: path) == 0)
+    }
+
+    @Test("a batch larger than its topic's segments is restored, and so are the compaction delays")
+    func topicSettings() async throws {
+        let source = try Desk(["log.cleaner.max.compaction.lag.ms=90000000"])
+        let path = source.place.path + "/backup"
+        await source("topic create a --config max.message.bytes=2000000")
+        try await source.withCluster { cluster in
+            var builder = RecordBatchBuilder()
+            builder.append(
+                timestamp: cluster.clock.wall(), key: nil,
+                value: Bytes(String(repeating: "x", count: 1_100_000)))
+            _ = try await cluster.produce(
+                builder.build(), to: TopicPartition(topic: "a", partition: PartitionIndex(0)))
+        }
+        await source("config set --topic a segment.bytes=1048576")
+        await source("backup \(path)")
+
+        let target = try Desk()
+        #expect(await target("restore \(path)").first?.hasPrefix("1 topic, 1 record") == true)
+        let settings = try await target.withCluster {
+            try await Admin($0).settings(of: .topic("a"))
+        }
+        #expect(
+            settings.values { $0.source == .own } == [
+                "max.message.bytes": "2000000", "segment.bytes": "1048576",
+                "max.compaction.lag.ms": "90000000",
+            ])
+    }
+
+    @Test("a backup of a cluster with an unfinished restore says so")
+    func unfinishedRestore() async throws {
+        let source = try Desk()
+        let marker = RestoreMarker(backup: .random(PosixRandom()), producer: ProducerID(1))
+        await source("topic create \(marker.topic)")
+        let outcome = await source.run("backup \(source.place.path)/backup")
+        #expect(outcome.code == .success && outcome.errors.contains("an unfinished restore"))
+    }
+
+    @Test("compaction that overtakes a copy is reported once a tombstone may have expired")
+    func overtakenByCompaction() async throws {
+        let source = try Desk(["log.cleaner.backoff.ms=10"])
+        let path = source.place.path + "/backup"
+        await source(
+            "topic create a --config cleanup.policy=compact --config segment.ms=1 "
+                + "--config min.cleanable.dirty.ratio=0")
+        await source("produce a -K :", input: "kept:1\n")
+        await source("backup \(path)")
+        await source("produce a -K :", input: "k:old\n")
+        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
+        while await source("consume a").contains("old") {
+            try #require(ContinuousClock.now < end)
+            await source("produce a -K :", input: "k:new\n")
+        }
+        let directory = try ClusterBackupDirectory(writing: path, PosixFileSystem())
+        let backup = try #require(try directory.manifest())
+        let topic = try #require(backup.userTopics.first)
+        try await source.withCluster { cluster in
+            let session = ClusterSession(cluster: cluster, shell: .inMemory("/"), usesJSON: false)
+            var copier = RecordCopier(backup, directory, transactionWait: 0, session)
+            let dayLater = Timestamp(topic.copiedSince.rawValue + 86_400_000)
+            #expect(copier.topicsThatMayLackTombstones(at: dayLater).isEmpty)
+            try await copier.copy(to: cluster.offsets(of: topic.partitions, at: .latest))
+            #expect(copier.topicsThatMayLackTombstones(at: topic.copiedSince).isEmpty)
+            #expect(copier.topicsThatMayLackTombstones(at: dayLater) == ["a"])
+        }
+    }
+}
