@@ -24,6 +24,7 @@ MODULES = (
     "frozen",
     "three_brokers",
     "reassignment",
+    "balancing",
     "runbook",
     "shell",
     "manual",
