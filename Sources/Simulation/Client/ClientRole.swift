@@ -26,7 +26,9 @@ enum ClientRole: Equatable {
 
     /// Whether the manual allows this error under the seed's faults.
     func expects(_ error: KafkaError) -> Bool {
-        let isRetriable = error.code.flatMap(ErrorCode.init(rawValue:))?.isRetriable == true
+        let code = error.code.flatMap(ErrorCode.init(rawValue:))
+        // Markers that wait for a dead connection can outlast a short delivery timeout.
+        let isRetriable = code?.isRetriable == true || code == .concurrentTransactions
         let isOutage = error.kind == .unreachable || error.kind == .timedOut || isRetriable
         switch self {
         case .copier: return isOutage || error.kind == .fenced || error.isOutcomeUnknown

@@ -141,8 +141,9 @@ package final class ClientSeed: NodesSeed {
 
     private func finish() throws(Violation) {
         ledger.isWriting = false
+        // Also those that were replaced: they deliver their last records while they close.
         try scene.within(Self.healing, "the writers flush and end") {
-            programs.allSatisfy { $0.role != .writer || $0.process.hasEnded }
+            all.allSatisfy { !$0.name.hasPrefix(ClientRole.writer.name) || $0.hasEnded }
         }
         try scene.eventually(within: Self.healing) { ledger.shortfall }
         // The observer stays, to see whatever the others write twice.
