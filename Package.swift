@@ -68,21 +68,24 @@ let package = Package(
             name: "LogCore", dependencies: ["ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
+        module("Balancing", ["ApusPrimitives"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("Security", ["ApusPrimitives", "CApusTLS"]),
+        module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
+        .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
         module(
             "Console",
             [
                 "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
-                "ApusPrimitives",
-            ]),
+                "ApusPrimitives", "ApusHealth", "CApusConsolePage",
+            ], exclude: ["Page"]),
 
         // The server's libraries. Each may also import what lies below those that it names.
         module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
         module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
-        module("Coordination", ["ApusMetadata", "ApusPeers", "LogCore"]),
+        module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "LogCore"]),
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "LogCore"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
@@ -100,7 +103,7 @@ let package = Package(
             "Client",
             [
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusCodecs", "ApusPrimitives",
+                "ApusCodecs", "ApusPrimitives", "ApusHealth",
             ]),
 
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
@@ -110,7 +113,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives", "CApusOldGlibc",
+                "ApusBalancing", "ApusHealth", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
             "ApusSimulate",
@@ -135,13 +138,14 @@ let package = Package(
             "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
             exclude: ["Golden"]),
         tests("LogCoreTests", ["LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
+        tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests(
             "ConsoleTests",
             [
                 "ApusConsole", "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking",
-                "ApusSecurity", "ApusPrimitives",
+                "ApusSecurity", "ApusPrimitives", "ApusHealth",
             ]),
         tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
         tests(
