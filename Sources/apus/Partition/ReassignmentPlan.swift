@@ -47,9 +47,12 @@ struct ReassignmentPlan {
         let holders = layout.topics.lazy.flatMap(\.partitions).flatMap(\.replicas)
         try registered.check(wish.brokers?.subtracting(wish.drained) ?? [])
         try registered.check(wish.drained.subtracting(holders))
-        for (index, id) in registered.enumerated()
-        where wish.drained.contains(id) || wish.brokers?.contains(id) == false {
-            layout.brokers[index].state = .leaving
+        for (index, id) in registered.enumerated() {
+            // A broker that is named gets replicas even while it is fenced.
+            if let named = wish.brokers {
+                layout.brokers[index].state = named.contains(id) ? .open : .leaving
+            }
+            if wish.drained.contains(id) { layout.brokers[index].state = .leaving }
         }
         let meant = Set(partitions)
         var counts: [TopicPartition: Int] = [:]
