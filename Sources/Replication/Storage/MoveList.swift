@@ -28,7 +28,7 @@ final class MoveList {
         (self.directory, self.world, self.scope) = (directory, world, scope)
     }
 
-    /// Blocks. nil if there is no file. Lines that cannot be read are left out.
+    /// Reads the list on the calling thread, and skips damaged lines. Returns nil if the file is missing or unreadable.
     static func read(in directory: String, _ world: World) -> [Entry]? {
         let path = "\(directory)/\(fileName)"
         let text: String

@@ -27,7 +27,8 @@ internal import Synchronization
 /// `brokerd` has written can be opened.
 ///
 /// A store that nobody refers to any more is left as by a crash: nothing is lost that was promised,
-/// and the next opening checks the end of each partition. `close` spares that check.
+/// and the next opening checks the end of each partition. `close` spares that check. Dropping the last
+/// reference blocks until a compaction in progress has stopped.
 public final class LogStore: Sendable {
     /// The directory, from the root on.
     public let path: String
