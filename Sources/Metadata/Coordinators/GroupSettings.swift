@@ -14,6 +14,7 @@ package struct GroupSettings: Equatable, Sendable {
     package var offsetExpiryInterval: Int64 = 600_000
     /// Of the groups of the new protocol.
     package var consumer = ConsumerGroupSettings()
+    package var share = ShareGroupSettings()
     /// For a test of the simulator: each step copies a list of all groups.
     package var copiesAllGroups = false
 

@@ -8,7 +8,7 @@ package import ApusPrimitives
 package struct DescribeLogDirsRequest: RequestMessage {
     package typealias Response = DescribeLogDirsResponse
     package static var apiKey: APIKey { .describeLogDirs }
-    package static var versions: ClosedRange<Int16> { 0...4 }
+    package static var versions: ClosedRange<Int16> { 0...5 }
     package static var firstFlexibleVersion: Int16? { 2 }
 
     package var topics: [DescribableLogDirTopic]? = []
@@ -64,7 +64,7 @@ package struct DescribeLogDirsRequest: RequestMessage {
 /// Shows a broker's log directories and how much each partition takes in them.
 package struct DescribeLogDirsResponse: ResponseMessage {
     package static var apiKey: APIKey { .describeLogDirs }
-    package static var versions: ClosedRange<Int16> { 0...4 }
+    package static var versions: ClosedRange<Int16> { 0...5 }
     package static var firstFlexibleVersion: Int16? { 2 }
 
     package var throttleTimeMs: Int32 = 0
@@ -115,6 +115,7 @@ package struct DescribeLogDirsResponse: ResponseMessage {
         package var topics: [DescribeLogDirsTopic] = []
         package var totalBytes: Int64 = -1
         package var usableBytes: Int64 = -1
+        package var isCordoned: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -129,6 +130,9 @@ package struct DescribeLogDirsResponse: ResponseMessage {
                 totalBytes = try reader.readInt64()
                 usableBytes = try reader.readInt64()
             }
+            if version >= 5 {
+                isCordoned = try reader.readBool()
+            }
             if version >= 2 {
                 unknownTaggedFields = try reader.readTaggedFields()
             }
@@ -142,6 +146,9 @@ package struct DescribeLogDirsResponse: ResponseMessage {
             if version >= 4 {
                 writer.write(totalBytes)
                 writer.write(usableBytes)
+            }
+            if version >= 5 {
+                writer.write(isCordoned)
             }
             if version >= 2 {
                 writer.write(taggedFields: unknownTaggedFields)

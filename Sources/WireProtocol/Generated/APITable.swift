@@ -69,9 +69,21 @@ extension APIKey {
     package static let assignReplicasToDirs = APIKey(rawValue: 73)
     package static let listConfigResources = APIKey(rawValue: 74)
     package static let describeTopicPartitions = APIKey(rawValue: 75)
+    package static let shareGroupHeartbeat = APIKey(rawValue: 76)
+    package static let shareGroupDescribe = APIKey(rawValue: 77)
+    package static let shareFetch = APIKey(rawValue: 78)
+    package static let shareAcknowledge = APIKey(rawValue: 79)
     package static let addRaftVoter = APIKey(rawValue: 80)
     package static let removeRaftVoter = APIKey(rawValue: 81)
     package static let updateRaftVoter = APIKey(rawValue: 82)
+    package static let initializeShareGroupState = APIKey(rawValue: 83)
+    package static let readShareGroupState = APIKey(rawValue: 84)
+    package static let writeShareGroupState = APIKey(rawValue: 85)
+    package static let deleteShareGroupState = APIKey(rawValue: 86)
+    package static let readShareGroupStateSummary = APIKey(rawValue: 87)
+    package static let describeShareGroupOffsets = APIKey(rawValue: 90)
+    package static let alterShareGroupOffsets = APIKey(rawValue: 91)
+    package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let findCluster = APIKey(rawValue: 120)
 
     /// The names of those that are defined but not used by any code.
@@ -82,20 +94,8 @@ extension APIKey {
         41: "DescribeDelegationToken",
         71: "GetTelemetrySubscriptions",
         72: "PushTelemetry",
-        76: "ShareGroupHeartbeat",
-        77: "ShareGroupDescribe",
-        78: "ShareFetch",
-        79: "ShareAcknowledge",
-        83: "InitializeShareGroupState",
-        84: "ReadShareGroupState",
-        85: "WriteShareGroupState",
-        86: "DeleteShareGroupState",
-        87: "ReadShareGroupStateSummary",
         88: "StreamsGroupHeartbeat",
         89: "StreamsGroupDescribe",
-        90: "DescribeShareGroupOffsets",
-        91: "AlterShareGroupOffsets",
-        92: "DeleteShareGroupOffsets",
     ]
 }
 
@@ -301,6 +301,18 @@ extension APIDescription {
             DescribeTopicPartitionsRequest.self, name: "DescribeTopicPartitions",
             listeners: [.broker]),
         APIDescription(
+            ShareGroupHeartbeatRequest.self, name: "ShareGroupHeartbeat",
+            listeners: [.broker]),
+        APIDescription(
+            ShareGroupDescribeRequest.self, name: "ShareGroupDescribe",
+            listeners: [.broker]),
+        APIDescription(
+            ShareFetchRequest.self, name: "ShareFetch",
+            listeners: [.broker]),
+        APIDescription(
+            ShareAcknowledgeRequest.self, name: "ShareAcknowledge",
+            listeners: [.broker]),
+        APIDescription(
             AddRaftVoterRequest.self, name: "AddRaftVoter",
             listeners: [.broker, .controller]),
         APIDescription(
@@ -309,6 +321,30 @@ extension APIDescription {
         APIDescription(
             UpdateRaftVoterRequest.self, name: "UpdateRaftVoter",
             listeners: [.controller]),
+        APIDescription(
+            InitializeShareGroupStateRequest.self, name: "InitializeShareGroupState",
+            listeners: [.broker]),
+        APIDescription(
+            ReadShareGroupStateRequest.self, name: "ReadShareGroupState",
+            listeners: [.broker]),
+        APIDescription(
+            WriteShareGroupStateRequest.self, name: "WriteShareGroupState",
+            listeners: [.broker]),
+        APIDescription(
+            DeleteShareGroupStateRequest.self, name: "DeleteShareGroupState",
+            listeners: [.broker]),
+        APIDescription(
+            ReadShareGroupStateSummaryRequest.self, name: "ReadShareGroupStateSummary",
+            listeners: [.broker]),
+        APIDescription(
+            DescribeShareGroupOffsetsRequest.self, name: "DescribeShareGroupOffsets",
+            listeners: [.broker]),
+        APIDescription(
+            AlterShareGroupOffsetsRequest.self, name: "AlterShareGroupOffsets",
+            listeners: [.broker]),
+        APIDescription(
+            DeleteShareGroupOffsetsRequest.self, name: "DeleteShareGroupOffsets",
+            listeners: [.broker]),
         APIDescription(
             FindClusterRequest.self, name: "FindCluster",
             listeners: [.controller]),

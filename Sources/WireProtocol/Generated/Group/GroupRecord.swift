@@ -19,6 +19,16 @@ package enum GroupRecord: KeyedRecord {
         ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue?)
     case consumerGroupCurrentMemberAssignment(
         ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue?)
+    case shareGroupMemberMetadata(ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue?)
+    case shareGroupMetadata(ShareGroupMetadataKey, ShareGroupMetadataValue?)
+    case shareGroupTargetAssignmentMetadata(
+        ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue?)
+    case shareGroupTargetAssignmentMember(
+        ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue?)
+    case shareGroupCurrentMemberAssignment(
+        ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue?)
+    case shareGroupStatePartitionMetadata(
+        ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue?)
     case consumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue?)
 
@@ -54,6 +64,28 @@ package enum GroupRecord: KeyedRecord {
             self = .consumerGroupCurrentMemberAssignment(
                 try ConsumerGroupCurrentMemberAssignmentKey(
                     from: &key, version: 0), try Self.read(value))
+        case 10:
+            self = .shareGroupMemberMetadata(
+                try ShareGroupMemberMetadataKey(from: &key, version: 0), try Self.read(value))
+        case 11:
+            self = .shareGroupMetadata(
+                try ShareGroupMetadataKey(from: &key, version: 0), try Self.read(value))
+        case 12:
+            self = .shareGroupTargetAssignmentMetadata(
+                try ShareGroupTargetAssignmentMetadataKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 13:
+            self = .shareGroupTargetAssignmentMember(
+                try ShareGroupTargetAssignmentMemberKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 14:
+            self = .shareGroupCurrentMemberAssignment(
+                try ShareGroupCurrentMemberAssignmentKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 15:
+            self = .shareGroupStatePartitionMetadata(
+                try ShareGroupStatePartitionMetadataKey(
+                    from: &key, version: 0), try Self.read(value))
         case 16:
             self = .consumerGroupRegularExpression(
                 try ConsumerGroupRegularExpressionKey(
@@ -72,6 +104,12 @@ package enum GroupRecord: KeyedRecord {
         case .consumerGroupTargetAssignmentMetadata(let key, _): key
         case .consumerGroupTargetAssignmentMember(let key, _): key
         case .consumerGroupCurrentMemberAssignment(let key, _): key
+        case .shareGroupMemberMetadata(let key, _): key
+        case .shareGroupMetadata(let key, _): key
+        case .shareGroupTargetAssignmentMetadata(let key, _): key
+        case .shareGroupTargetAssignmentMember(let key, _): key
+        case .shareGroupCurrentMemberAssignment(let key, _): key
+        case .shareGroupStatePartitionMetadata(let key, _): key
         case .consumerGroupRegularExpression(let key, _): key
         }
     }
@@ -86,6 +124,12 @@ package enum GroupRecord: KeyedRecord {
         case .consumerGroupTargetAssignmentMetadata(_, let value): value
         case .consumerGroupTargetAssignmentMember(_, let value): value
         case .consumerGroupCurrentMemberAssignment(_, let value): value
+        case .shareGroupMemberMetadata(_, let value): value
+        case .shareGroupMetadata(_, let value): value
+        case .shareGroupTargetAssignmentMetadata(_, let value): value
+        case .shareGroupTargetAssignmentMember(_, let value): value
+        case .shareGroupCurrentMemberAssignment(_, let value): value
+        case .shareGroupStatePartitionMetadata(_, let value): value
         case .consumerGroupRegularExpression(_, let value): value
         }
     }
