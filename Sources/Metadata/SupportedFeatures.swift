@@ -9,6 +9,7 @@ package enum SupportedFeatures {
         groups,
         FeatureRange(name: "kraft.version", minimum: 0, maximum: 1),
         MetadataVersion.supportedFeature,
+        shares,
         transactions,
     ]
 
@@ -18,25 +19,84 @@ package enum SupportedFeatures {
     /// The new consumer protocol (KIP-848).
     private static let groups = FeatureRange(name: "group.version", minimum: 0, maximum: 1)
 
+    /// Share groups (KIP-932). Level 2 adds dead letters (KIP-1191).
+    package static let shares = FeatureRange(name: "share.version", minimum: 0, maximum: 2)
+
     /// From 2 on each transaction has an epoch of its own (KIP-890).
     private static let transactions = FeatureRange(
         name: "transaction.version", minimum: 0, maximum: 2)
 
-    /// The levels that a new cluster starts at, beside its metadata version.
-    package static let initialLevels = [eligibleLeaders, groups, transactions].map {
-        FeatureLevel(name: $0.name, level: $0.maximum)
+    /// Kafka enables streams groups by default, and Apus does not serve them. A cluster keeps this
+    /// feature's level, but a broker may lack the feature once no running broker has it.
+    package static let streamsName = "streams.version"
+
+    /// The levels that a new cluster starts at, beside its metadata version. `share.version` is 1
+    /// because Kafka 4.2 and 4.3 cannot join a cluster at 2.
+    package static let initialLevels = [
+        FeatureLevel(name: eligibleLeaders.name, level: eligibleLeaders.maximum),
+        FeatureLevel(name: groups.name, level: groups.maximum),
+        FeatureLevel(name: shares.name, level: 1),
+        FeatureLevel(name: transactions.name, level: transactions.maximum),
+    ]
+
+    /// The initial levels that every Kafka release with `version` supports.
+    package static func initialLevels(at version: MetadataVersion) -> [FeatureLevel] {
+        initialLevels.filter { feature in
+            switch feature.name {
+            case groups.name: version >= .withGroups
+            case shares.name: version >= withShareGroups
+            default: version >= .withOtherFeatures
+            }
+        }
     }
+
+    /// 4.2-IV0: Kafka enables share groups in new clusters.
+    private static let withShareGroups = MetadataVersion(rawValue: 28)
 
     /// Whether groups may use the new consumer protocol.
     package static func hasConsumerGroups(_ image: MetadataImage) -> Bool {
         image.features[groups.name] ?? 0 > 0
     }
 
-    /// Those of them that all nodes know with which a cluster can be at `version`, as Kafka's know them.
-    package static func initialLevels(at version: MetadataVersion) -> [FeatureLevel] {
-        initialLevels.filter { feature in
-            version >= (feature.name == groups.name ? .withGroups : .withOtherFeatures)
+    /// Whether share groups are enabled.
+    package static func hasShareGroups(_ image: MetadataImage) -> Bool {
+        image.features[shares.name] ?? 0 > 0
+    }
+
+    /// Whether this release can work at the level.
+    package static func supports(_ feature: FeatureLevel) -> Bool { all.allows(feature) }
+
+    /// The first of the cluster's levels that this release cannot work at.
+    package static func unsupported(in image: MetadataImage) -> FeatureLevel? {
+        image.featureLevels.first { !supports($0) }
+    }
+
+    /// Why this release does not work at the level, and the command that lowers it if there is one.
+    package static func refusal(of feature: FeatureLevel) -> String {
+        let range = all.first { $0.name == feature.name }
+        let state = "the cluster is at \(feature.name) \(feature.level)"
+        if let range, feature.name == MetadataVersion.featureName {
+            return "\(state), and this release supports \(range.minimum) to \(range.maximum)"
         }
+        return "\(state), which Apus does not serve. Lower it with "
+            + "'apus feature downgrade \(feature.name)=\(range?.maximum ?? 0)'"
+    }
+}
+
+extension [FeatureRange] {
+    /// Whether a node with these ranges can work at the level. It has level 0 of a feature that it does not name.
+    package func allows(_ feature: FeatureLevel) -> Bool {
+        guard let range = first(where: { $0.name == feature.name }) else {
+            return feature.level == 0
+        }
+        return range.minimum <= feature.level && feature.level <= range.maximum
+    }
+}
+
+extension MetadataImage {
+    /// The finalized features, ascending by name.
+    package var featureLevels: [FeatureLevel] {
+        features.keys.map { FeatureLevel(name: $0, level: features[$0] ?? 0) }
     }
 }
 

@@ -17,6 +17,7 @@ package final class ControllerPresence: Sendable {
     private let channel: ControllerChannel
     private let scope: Scope
     private let hasBegun = Atomic<Bool>(false)
+    private let wasShown = Atomic<Bool>(false)
 
     /// - Parameter endpoints: where other nodes reach this controller.
     package init(
@@ -45,12 +46,16 @@ package final class ControllerPresence: Sendable {
     }
 
     /// Before the feed runs.
-    package func start() {
+    ///
+    /// - Parameter shown: called once, with the first image that has this registration.
+    package func start(shown: @escaping @Sendable (MetadataImage) -> Void) {
         feed.follow { [weak self] _, image in
-            guard let self, image.metadataVersion.hasControllers,
-                !self.hasBegun.exchange(true, ordering: .relaxed)
-            else { return }
-            scope.execute { self.register(Backoff(100...120_000)) }
+            guard let self, image.metadataVersion.hasControllers else { return }
+            if !self.hasBegun.exchange(true, ordering: .relaxed) {
+                scope.execute { self.register(Backoff(100...120_000)) }
+            } else if isShown(in: image), !self.wasShown.exchange(true, ordering: .relaxed) {
+                shown(image)
+            }
         }
     }
 

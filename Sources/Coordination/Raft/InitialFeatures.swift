@@ -67,7 +67,7 @@ extension InitialFeatures {
         others = []
         credentials = snapshot.image.scramCredentials
         for name in snapshot.image.features.keys
-        where !MetadataImage.ignoredFeatures.contains(name) {
+        where name != SupportedFeatures.streamsName {
             if let problem = set(name, to: snapshot.image.features[name] ?? 0) {
                 throw SnapshotError("\(path): \(problem)")
             }

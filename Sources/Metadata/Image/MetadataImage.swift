@@ -116,10 +116,6 @@ package struct MetadataImage: Equatable, Sendable {
     /// Every resource with at least one setting of its own, ascending.
     package var configuredResources: SortedKeys<ConfigResource> { configurations.keys }
 
-    /// Features that Kafka enables by default, for kinds of groups that Apus does not serve. Their levels
-    /// are kept, but a broker does not have to support them.
-    package static let ignoredFeatures = ["share.version", "streams.version"]
-
     package var metadataVersion: MetadataVersion {
         features[MetadataVersion.featureName].map(MetadataVersion.init(rawValue:)) ?? .assumed
     }

@@ -72,10 +72,18 @@ extension Storage {
         partitionPlaces(settings).allSatisfy { directories[$0].isOffline }
     }
 
+    /// Those of `partitionPlaces` that `cordoned.log.dirs` names.
+    package func cordonedPlaces(_ settings: BrokerConfiguration) -> [Int] {
+        let cordoned = settings.cordonedDirectories
+        return partitionPlaces(settings).filter {
+            cordoned.contains("*") || cordoned.contains(directories[$0].path)
+        }
+    }
+
     /// Where new logs may go.
     private struct Choice {
         let places: [Int]
-        let cordoned: [String]
+        let cordoned: [Int]
     }
 
     /// The logs of replicas, in their order. Those that are not there are made: in the directory that
@@ -87,7 +95,7 @@ extension Storage {
     ) -> [Result<Log, ReplicaProblem>] {
         if replicas.isEmpty { return [] }
         let choice = Choice(
-            places: partitionPlaces(settings), cordoned: settings.cordonedDirectories)
+            places: partitionPlaces(settings), cordoned: cordonedPlaces(settings))
         createTogether(replicas.filter { log(of: $0) == nil }, choice)
         return replicas.map { replica in
             Result { () throws(ReplicaProblem) in try openLog(of: replica, choice) }
@@ -148,7 +156,7 @@ extension Storage {
         let isFree = [DirectoryID.unassigned, DirectoryID.migrating].contains(replica.directory)
         guard replica.canBeFilled || isFree && !isWithheld else { throw .directoryMissing }
         let online = choice.places.filter { !directories[$0].isOffline }
-        let open = online.filter { !choice.cordoned.contains(directories[$0].path) }
+        let open = online.filter { !choice.cordoned.contains($0) }
         return (open.isEmpty ? online : open).min { counts[$0] < counts[$1] } ?? 0
     }
 

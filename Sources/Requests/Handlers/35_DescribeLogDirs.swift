@@ -5,12 +5,12 @@ internal import ApusReplication
 internal import ApusWireProtocol
 internal import LogCore
 
-/// DescribeLogDirs, versions 1 to 4: the log directories with their partitions and sizes, total
+/// DescribeLogDirs, versions 1 to 5: the log directories with their partitions and sizes, total
 /// and usable bytes of the disk from 4 on (KIP-827). An offline directory is listed with
 /// KAFKA_STORAGE_ERROR. A replica on its way to another directory is in both, in the new one as a future
-/// replica with its lag (KIP-113).
+/// replica with its lag (KIP-113). Version 5 says which directories are cordoned (KIP-1066).
 struct DescribeLogDirsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...4
+    static let versions: ClosedRange<Int16> = 1...5
 
     let view: CurrentView
     let storage: Storage
@@ -36,7 +36,9 @@ struct DescribeLogDirsHandler: RequestHandler {
                     }
                 })
         }
-        for place in storage.partitionPlaces(view.now.settings) {
+        let settings = view.now.settings
+        let cordoned = storage.cordonedPlaces(settings)
+        for place in storage.partitionPlaces(settings) {
             let directory = storage.directories[place]
             var result = DescribeLogDirsResponse.DescribeLogDirsResult()
             result.logDir = directory.path
@@ -45,6 +47,7 @@ struct DescribeLogDirsHandler: RequestHandler {
                 response.results.append(result)
                 continue
             }
+            result.isCordoned = cordoned.contains(place)
             result.truncatedTails = directory.truncatedTails
             let copies = moves.futureLog(in: directory).map { [$0] } ?? []
             for log in directory.logs + copies

@@ -179,7 +179,11 @@ package final class Broker: Sendable {
             ? Heartbeats(
                 node: configuration.nodeID, epoch: epoch,
                 interval: configuration.quorum.heartbeatMilliseconds, member: member,
-                offline: { [storage] in storage.offlineDirectoryIDs }, log: world.log) : nil
+                offline: { [storage] in storage.offlineDirectoryIDs },
+                cordoned: { [storage, view = partitions.view] in
+                    storage.cordonedPlaces(view.now.settings).map { storage.directoryIDs[$0] }
+                        .filter { !storage.offlineDirectoryIDs.contains($0) }
+                }, log: world.log) : nil
         heartbeats?.start()
         diskWatch = heartbeats.map { DiskWatch(storage, member, $0, partitions, epoch: epoch) }
         diskWatch?.start()

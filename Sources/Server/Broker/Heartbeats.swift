@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// Tells the active controller again and again that this broker lives, and asks it for permission to shut down.
 ///
 /// A controller in this process lives as long as the broker does. It gets a heartbeat only if a log directory has
-/// failed, or if it has fenced or forgotten this broker.
+/// failed, if the cordoned directories have changed, or if it has fenced or forgotten this broker.
 final class Heartbeats: Sendable {
     private final class State {
         var awaitsResponse = false
@@ -26,6 +26,7 @@ final class Heartbeats: Sendable {
     private let member: MetadataMember
     /// Log directories that have failed.
     private let offline: @Sendable () -> [UUID128]
+    private let cordoned: @Sendable () -> [UUID128]
     private let log: any LogSink
     /// Ends when the broker begins to shut down.
     private let scope: Scope
@@ -42,9 +43,11 @@ final class Heartbeats: Sendable {
 
     init(
         node: BrokerID, epoch: BrokerEpoch, interval: Int64, member: MetadataMember,
-        offline: @escaping @Sendable () -> [UUID128], log: any LogSink
+        offline: @escaping @Sendable () -> [UUID128], cordoned: @escaping @Sendable () -> [UUID128],
+        log: any LogSink
     ) {
         self.offline = offline
+        self.cordoned = cordoned
         self.node = node
         self.epoch = epoch
         self.interval = interval
@@ -73,9 +76,9 @@ final class Heartbeats: Sendable {
     func beat() {
         let known = member.feed.image.broker(node)
         let isWellKnown = known?.epoch == epoch && known?.isFenced == false && !wantsFence
-        if !scope.isOpen || member.controller.isActive && isWellKnown && offline().isEmpty {
-            return
-        }
+        let hasNews =
+            !offline().isEmpty || Set(cordons ?? []) != Set(known?.cordonedDirectories ?? [])
+        if !scope.isOpen || member.controller.isActive && isWellKnown && !hasNews { return }
         state.awaitsResponse = true
         member.channel.ask(
             request,
@@ -96,10 +99,16 @@ final class Heartbeats: Sendable {
         }
     }
 
+    /// The cordoned directories that are online; nil at a level whose records cannot hold them (KIP-1066).
+    private var cordons: [UUID128]? {
+        member.feed.image.metadataVersion >= .withCordons ? cordoned() : nil
+    }
+
     private var request: BrokerHeartbeatRequest {
         var request = BrokerHeartbeatRequest(
             node, epoch, applied: member.feed.offset)
         request.offlineLogDirs = offline()
+        request.cordonedLogDirs = cordons
         request.wantFence = wantsFence
         return request
     }

@@ -76,7 +76,17 @@ struct Registration: Sendable {
         ask(request, done) { response in
             let code = ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
             switch code {
-            case .noError: next(BrokerEpoch(response.brokerEpoch))
+            case .noError:
+                if let feature = SupportedFeatures.unsupported(in: member.feed.image) {
+                    storage.world.log(.warn, SupportedFeatures.refusal(of: feature))
+                }
+                next(BrokerEpoch(response.brokerEpoch))
+            case .unsupportedVersion:
+                let reason = SupportedFeatures.unsupported(in: member.feed.image)
+                    .map(SupportedFeatures.refusal)
+                done(
+                    .failure(
+                        .metadata("the controller refused this broker: \(reason ?? "\(code)")")))
             case .duplicateBrokerRegistration:
                 let now = storage.world.clock.monotonic()
                 let since = refused ?? now

@@ -111,7 +111,16 @@ final class MetadataMember: Sendable {
                 at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
                 securityProtocol: configuration.addresses.securityProtocol(of:),
                 feed: feed, channel: channel, loop: companion.loops[0], random: world.random)
-        presence?.start()
+        presence?.start { [quorum] image in
+            quorum.loop.execute {
+                let leader = quorum.machine.knownLeader.flatMap { image.controllers[$0.id] }
+                // Kafka's active controller keeps a feature in use, which this one could not take over.
+                guard let feature = SupportedFeatures.unsupported(in: image),
+                    leader?.features.allows(feature) == true
+                else { return }
+                failed("this controller cannot join: \(SupportedFeatures.refusal(of: feature))")
+            }
+        }
         serve(bound, world.log)
         isReady = true
     }

@@ -15,6 +15,7 @@ extension ControllerMachine {
         var response = BrokerRegistrationResponse()
         do throws(Refusal) {
             try check(request)
+            try checkFeatures(of: request, context)
             try checkSuccession(of: request, context)
             try checkOrder(of: request)
         } catch {
@@ -44,6 +45,7 @@ extension ControllerMachine {
                     renewals
                 } else { leadershipRecords(return: id, context) }
         }
+        records += recordsAdmitting(request.features.map(\.range))
         records.append(.registerBroker(record))
         response.brokerEpoch = record.brokerEpoch
         // The registration comes last: should only some of the records be committed, the broker
@@ -165,19 +167,6 @@ extension ControllerMachine {
             throw Refusal(.invalidRegistration, "The broker has no listener.")
         }
         if image.metadataVersion.recordsDirectories { try checkDirectories(of: request) }
-        for feature in image.features.keys where !MetadataImage.ignoredFeatures.contains(feature) {
-            guard let level = image.features[feature] else { continue }
-            let offered = request.features.first { $0.name == feature }
-            // A feature the broker does not name, it does not have.
-            let lowest = offered?.minSupportedVersion ?? 0
-            let highest = offered?.maxSupportedVersion ?? 0
-            guard lowest <= level, level <= highest else {
-                throw Refusal(
-                    .unsupportedVersion,
-                    "The cluster is at \(feature) \(level); the broker works with "
-                        + "\(lowest) to \(highest).")
-            }
-        }
     }
 
     /// Refuses a second process under the id of a broker that lives. One that has a log directory of

@@ -21,7 +21,8 @@ extension ControllerMachine {
         record.zkMigrationReady = request.zkMigrationReady
         record.endPoints = request.listeners.map { .init($0.endpoint) }
         record.features = request.features.map { .init($0.range) }
-        return Decision(response, records: [.registerController(record)])
+        let admission = recordsAdmitting(request.features.map(\.range))
+        return Decision(response, records: admission + [.registerController(record)])
     }
 
     private func check(_ request: ControllerRegistrationRequest) throws(Refusal) {

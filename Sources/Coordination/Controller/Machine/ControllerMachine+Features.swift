@@ -150,7 +150,9 @@ extension ControllerMachine {
     private func checkSupport(
         of name: String, at level: Int16, _ context: DecisionContext
     ) throws(Refusal) {
-        guard settings.supportedFeatures.contains(where: { $0.name == name }) else {
+        // A feature that Kafka has enabled can be turned off, although this controller lacks it.
+        let isEnabled = image.features.keys.contains { $0.exact == name.exact }
+        guard isEnabled || settings.supportedFeatures.contains(where: { $0.name == name }) else {
             throw Refusal(.invalidUpdateVersion, "There is no feature '\(name)'.")
         }
         try check(settings.supportedFeatures, of: "The active controller", have: name, at: level)

@@ -6,10 +6,13 @@ extension MetadataImage {
 
     /// Whether a broker gets no new replicas: all of its log directories are cordoned.
     ///
-    /// Kafka's brokers report that in their heartbeats. For the others, the dynamic settings decide.
+    /// From `metadata.version` 4.3 on, brokers report that in their heartbeats. A dynamic setting counts
+    /// at every level, and before the broker has seen it.
     func isCordoned(_ broker: BrokerImage) -> Bool {
-        if let reported = broker.cordonedDirectories, !broker.directories.isEmpty {
-            return broker.directories.allSatisfy(reported.contains)
+        if let reported = broker.cordonedDirectories, !broker.directories.isEmpty,
+            broker.directories.allSatisfy(reported.contains)
+        {
+            return true
         }
         let own = configuration(of: ConfigResource(.broker, "\(broker.id)"))
         let setting =
