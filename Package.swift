@@ -113,7 +113,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusBalancing", "ApusHealth", "ApusPrimitives", "CApusOldGlibc",
+                "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
             "ApusSimulate",

@@ -71,15 +71,23 @@ package enum SupportedFeatures {
         image.featureLevels.first { !supports($0) }
     }
 
-    /// Why this release does not work at the level, and the command that lowers it if there is one.
+    /// Why this release does not work at the level, and the command that lowers it.
     package static func refusal(of feature: FeatureLevel) -> String {
-        let range = all.first { $0.name == feature.name }
+        "\(problem(with: feature)). \(remedy(for: feature))"
+    }
+
+    package static func problem(with feature: FeatureLevel) -> String {
         let state = "the cluster is at \(feature.name) \(feature.level)"
-        if let range, feature.name == MetadataVersion.featureName {
-            return "\(state), and this release supports \(range.minimum) to \(range.maximum)"
+        guard let range = all.first(where: { $0.name == feature.name }) else {
+            return "\(state), which Apus does not serve"
         }
-        return "\(state), which Apus does not serve. Lower it with "
-            + "'apus feature downgrade \(feature.name)=\(range?.maximum ?? 0)'"
+        return "\(state), and Apus supports \(range.minimum) to \(range.maximum)"
+    }
+
+    /// For a level that is too high.
+    package static func remedy(for feature: FeatureLevel) -> String {
+        let highest = all.first { $0.name == feature.name }?.maximum ?? 0
+        return "Lower it with 'apus feature downgrade \(feature.name)=\(highest)'"
     }
 }
 

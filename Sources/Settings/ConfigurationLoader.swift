@@ -53,6 +53,13 @@ package struct ConfigurationLoader {
         return try load(properties, hostName: hostName)
     }
 
+    /// What is wrong with one setting by itself, if a node were to start with it.
+    package static func problem(with value: String, of name: String) -> String? {
+        var loader = ConfigurationLoader(hostName: "localhost")
+        loader.take([Property(key: name, value: value, origin: "server.properties")])
+        return loader.problems.first
+    }
+
     private init(hostName: String) { self.hostName = hostName }
 
     /// What settings that are right by themselves say together, and what is wrong between them: for

@@ -36,7 +36,7 @@ enum Apus {
             TopicCommands.family, GroupCommands.family, PartitionCommands.family,
             TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
-            QuotaCommands.family, PerfCommands.family,
+            QuotaCommands.family, PerfCommands.family, MigrateCheck.family,
         ]
     }
 
@@ -134,6 +134,7 @@ enum Apus {
           partition reassign|reassignments|elect
           quorum status|add|remove         controllers: leader, voters and lag
           feature list|upgrade|downgrade   metadata.version and others
+          migrate check [FILE]...          can Apus replace these Kafka nodes?
         Access
           user list|set|delete             SCRAM credentials
           acl list|add|remove              access control lists

@@ -36,7 +36,7 @@ struct ImportTests {
         "controllerd": ["Server"],
         "apus": [
             "Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Balancing",
-            "Primitives",
+            "Settings", "Primitives",
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",

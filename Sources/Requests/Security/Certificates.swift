@@ -5,19 +5,13 @@ internal import ApusSettings
 /// The TLS of a node's listeners, and of its connections to other nodes. It follows the stores that the settings
 /// name: a new certificate counts for the connections after it. One that cannot be used leaves the old one in place.
 package final class Certificates: Sendable {
-    /// One end of the connections of a listener.
-    struct Side: Equatable, Sendable {
-        let listener: String
-        let isServer: Bool
-    }
-
     private final class Loaded: Sendable {
-        let side: Side
+        let side: TLSSide
         let context: TLSContext
         /// The settings in use, and why later ones were refused.
         let last: Guarded<(settings: TLSSettings, problem: String?)>
 
-        init(_ side: Side, _ settings: TLSSettings) throws {
+        init(_ side: TLSSide, _ settings: TLSSettings) throws {
             self.side = side
             context = try TLSContext(settings)
             last = Guarded((settings, nil))
@@ -27,7 +21,8 @@ package final class Certificates: Sendable {
     private let all: [Loaded]
     private let world: World
 
-    init(_ sides: [Side], _ values: ConfigurationValues, _ world: World) throws(SecuritySetupError)
+    init(_ sides: [TLSSide], _ values: ConfigurationValues, _ world: World)
+        throws(SecuritySetupError)
     {
         self.world = world
         all = try sides.map { (side) throws(SecuritySetupError) in
@@ -41,7 +36,7 @@ package final class Certificates: Sendable {
 
     /// nil where the listener speaks plain text.
     package func context(of listener: String, isServer: Bool) -> TLSContext? {
-        all.first { $0.side == Side(listener: listener, isServer: isServer) }?.context
+        all.first { $0.side == TLSSide(listener: listener, isServer: isServer) }?.context
     }
 
     /// Reads the stores again, and takes over those that have changed. Blocks.
@@ -65,31 +60,5 @@ package final class Certificates: Sendable {
             }
             loaded.last.withLock { [last] in $0 = last }
         }
-    }
-}
-
-extension ConfigurationValues {
-    fileprivate func tlsSettings(of side: Certificates.Side, _ files: any FileSystem) throws
-        -> TLSSettings
-    {
-        var settings = try TLSSettings(isServer: side.isServer, files: files) {
-            text($0, of: side.listener)
-        }
-        settings.clientCertificate =
-            switch text("ssl.client.auth", of: side.listener)?.lowercased() {
-            case "required": .required
-            case "requested": .requested
-            default: .none
-            }
-        if side.isServer, settings.identity == nil {
-            throw TLSUnavailable("it has no certificate: set ssl.keystore.location")
-        }
-        // Else everybody whom some public authority knows would be let in.
-        if side.isServer, settings.clientCertificate != .none, settings.trusted == nil {
-            throw TLSUnavailable(
-                "ssl.client.auth requires a truststore: set ssl.truststore.location"
-            )
-        }
-        return settings
     }
 }

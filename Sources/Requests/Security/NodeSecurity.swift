@@ -36,13 +36,7 @@ package final class NodeSecurity: Sendable {
         strangers = (.init(limit: memory?.strangers ?? 4096), .init(limit: 256))
         let (values, addresses) = (configuration.layers.values, configuration.addresses)
         let own = (addresses.listeners + addresses.controllerListeners).map(\.name)
-        let sides =
-            (own + [ListenerAddress.metricsName, ListenerAddress.consoleName]).map {
-                Certificates.Side(listener: $0, isServer: true)
-            }
-            + addresses.peerListeners.map { Certificates.Side(listener: $0.name, isServer: false) }
-        certificates = try Certificates(
-            sides.filter { addresses.securityProtocol(of: $0.listener).isEncrypted }, values, world)
+        certificates = try Certificates(configuration.tlsSides, values, world)
         var (listeners, logins) = ([String: ListenerSecurity](), [String: NodeLogin]())
         for name in own where addresses.securityProtocol(of: name) != .plaintext {
             do {

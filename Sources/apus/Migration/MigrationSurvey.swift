@@ -1,0 +1,122 @@
+internal import ApusClient
+internal import ApusMetadata
+internal import ApusPrimitives
+
+/// What a running cluster tells that matters for a migration. The findings follow from it without I/O.
+struct MigrationSurvey {
+    /// A setting that is not at its default.
+    struct Given {
+        let name: String
+        /// nil for a secret.
+        let value: String?
+        /// Set at run time, so it is in the metadata and not in a file.
+        var isDynamic = true
+    }
+
+    struct Partition {
+        let replicas: Int
+        let inSync: Int
+    }
+
+    struct Topic {
+        let name: String
+        var partitions: [Partition] = []
+        var minimumInSync = 1
+        var settings: [Given] = []
+    }
+
+    struct Group {
+        let id: String
+        /// As ListGroups names it, in lower case.
+        let type: String
+        var isEmpty = false
+        /// Asked only of share groups.
+        var settings: [Given] = []
+    }
+
+    /// Those that are on.
+    var features: [FeatureLevel] = []
+    /// nil if the cluster does not tell.
+    var voters: Int?
+    var brokers: [(id: BrokerID, settings: [Given])] = []
+    var allBrokers: [Given] = []
+    var topics: [Topic] = []
+    var groups: [Group] = []
+    /// Questions that were not answered.
+    var failures: [String] = []
+}
+
+extension MigrationSurvey {
+    private static let topicsPerRequest = 200
+
+    /// Throws if the cluster cannot be reached at all.
+    init(_ session: ClusterSession) async throws {
+        self.init()
+        let metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
+        features = try await session.admin.features().filter { $0.level > 0 }
+            .map { FeatureLevel(name: $0.name, level: $0.level) }
+        if !features.isEmpty {
+            voters = await ask(session) { try await $0.quorum().voters.count }
+        }
+        allBrokers = await settings(of: .allBrokers, session)
+        for broker in metadata.brokers {
+            brokers.append((broker.id, await settings(of: .broker(broker.id), session)))
+        }
+        for start in stride(from: 0, to: metadata.topics.count, by: Self.topicsPerRequest) {
+            await add(Array(metadata.topics[start...].prefix(Self.topicsPerRequest)), session)
+        }
+        let listing = await ask(session) { try await $0.listGroups() }
+        failures += listing?.failures.map(\.description) ?? []
+        for listed in listing?.groups ?? [] {
+            var group = Group(
+                id: listed.id, type: listed.type?.lowercased() ?? "",
+                isEmpty: listed.state == "Empty")
+            if group.type == "share" {
+                group.settings = await settings(of: .group(group.id), session).filter(\.isDynamic)
+            }
+            groups.append(group)
+        }
+    }
+
+    private mutating func add(_ listed: [ClusterMetadata.Topic], _ session: ClusterSession) async {
+        let described = await ask(session) { try await $0.settings(of: listed.map(\.name)) }
+        for entry in listed {
+            var topic = Topic(name: entry.name)
+            topic.partitions = entry.partitions.map {
+                Partition(
+                    replicas: $0.replicas.count, inSync: $0.leader == nil ? 0 : $0.inSync.count)
+            }
+            switch described?[entry.name] {
+            case .success(let settings)?:
+                topic.settings = Self.given(settings).filter(\.isDynamic)
+                let minimum = settings.first { $0.name == "min.insync.replicas" }?.value
+                topic.minimumInSync = minimum.flatMap { Int($0) } ?? 1
+            case .failure(let error)?: failures.append(error.description)
+            case nil: break
+            }
+            topics.append(topic)
+        }
+    }
+
+    private mutating func settings(of owner: SettingOwner, _ session: ClusterSession) async
+        -> [Given]
+    {
+        Self.given(await ask(session) { try await $0.settings(of: owner) } ?? [])
+    }
+
+    private static func given(_ settings: [Setting]) -> [Given] {
+        settings.filter { $0.source == .own || $0.source == .file }
+            .map { Given(name: $0.name, value: $0.value, isDynamic: $0.source == .own) }
+    }
+
+    /// Gives each question the whole timeout, and records its failure.
+    private mutating func ask<Answer>(
+        _ session: ClusterSession, _ question: (Admin) async throws -> Answer
+    ) async -> Answer? {
+        session.restartTimeout()
+        do { return try await question(session.admin) } catch {
+            failures.append("\(error)")
+            return nil
+        }
+    }
+}

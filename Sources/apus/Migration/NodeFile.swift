@@ -1,0 +1,53 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSettings
+
+/// A node's server.properties and the key stores that it names, read with the loader of `brokerd`.
+struct NodeFile {
+    /// nil if the file has no valid id.
+    let node: BrokerID?
+    private(set) var findings: [MigrationFinding] = []
+
+    init(_ path: String, _ shell: Shell) throws(UsageError) {
+        let (properties, syntax) = PropertiesFile.parse(try shell.text(ofFile: path), name: path)
+        let id = properties.last { ["node.id", "broker.id"].contains($0.key) }
+        node = id.flatMap { Int32(ConfigurationText.trim($0.value)) }.map { BrokerID($0) }
+        let logins = ListenerLogins(properties, shell.javaOptions, shell.files)
+        var problems = syntax
+        do {
+            let (configuration, warnings) = try ConfigurationLoader.load(
+                properties + logins.settings, hostName: PosixProcess.hostName() ?? "localhost",
+                files: shell.files)
+            findings = (logins.problems + warnings).map {
+                .note(.file, $0, "Apus starts with this warning. Check that you can do without it.")
+            }
+            checkKeyStores(of: configuration, path, shell.files)
+        } catch {
+            problems += logins.problems + error.lines
+        }
+        findings += problems.map {
+            .blocker(.file, $0, "Apus would not start. Change the file, then check it again.")
+        }
+        for property in properties where !ConfigurationText.trim(property.value).isEmpty {
+            if let finding = MigrationFinding.delegationTokens(.file, property.key) {
+                findings.append(finding.about(property.origin))
+            }
+        }
+    }
+
+    private mutating func checkKeyStores(
+        of configuration: BrokerConfiguration, _ path: String, _ files: any FileSystem
+    ) {
+        for side in configuration.tlsSides {
+            do {
+                _ = try TLSContext(configuration.layers.values.tlsSettings(of: side, files))
+            } catch {
+                let finding = MigrationFinding.blocker(
+                    .file, "\(path): TLS of listener \(side.listener): \(error)",
+                    "Apus would not start. Give it stores in PEM, PKCS #12 or JKS that it can read."
+                )
+                if !findings.contains(finding) { findings.append(finding) }
+            }
+        }
+    }
+}

@@ -1,0 +1,177 @@
+internal import ApusBrokerHarness
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import Foundation
+internal import Testing
+
+@testable internal import apus
+
+@Suite("apus migrate check") struct MigrateTests {
+    private typealias Given = MigrationSurvey.Given
+
+    /// A healthy cluster at the levels.
+    private func survey(_ levels: KeyValuePairs<String, Int16> = ["metadata.version": 30])
+        -> MigrationSurvey
+    {
+        MigrationSurvey(features: levels.map { FeatureLevel(name: $0, level: $1) }, voters: 3)
+    }
+
+    private func lines(_ findings: [MigrationFinding]) -> [String] {
+        findings.map { "\($0.severity.rawValue): \($0.problem)" }
+    }
+
+    private func lines(_ survey: MigrationSurvey) -> [String] {
+        lines(survey.findingsForApus(withFilesOf: [BrokerID(1)]))
+    }
+
+    private func findings(ofFile text: String) throws -> [MigrationFinding] {
+        let place = try Place()
+        try Data(text.utf8).write(to: URL(fileURLWithPath: place.path + "/s"))
+        return try withExtendedLifetime(place) {
+            try NodeFile(place.path + "/s", .inMemory("/")).findings
+        }
+    }
+
+    @Test("of the default features of Kafka 4.3 only streams.version is in the way")
+    func defaultFeatures() {
+        let findings = survey([
+            "metadata.version": 30, "share.version": 1, "streams.version": 1, "group.version": 1,
+            "transaction.version": 2, "eligible.leader.replicas.version": 1, "kraft.version": 1,
+        ]).findingsForApus(withFilesOf: [])
+        #expect(findings.map(\.severity) == [.blocker])
+        #expect(
+            findings.first?.action == "Lower it with 'apus feature downgrade streams.version=0'.")
+    }
+
+    @Test("ZooKeeper and metadata versions outside the range are blockers")
+    func metadataVersions() {
+        let surveys = [
+            survey([:]), survey(["metadata.version": 6]), survey(["metadata.version": 31]),
+        ]
+        for (survey, action) in zip(surveys, ["to KRaft", "upgrade", "metadata.version=30"]) {
+            let findings = survey.findingsForApus(withFilesOf: [])
+            #expect(findings.map(\.severity) == [.blocker])
+            #expect(findings.first?.action.contains(action) == true)
+        }
+    }
+
+    @Test("a streams group is a blocker while it has members")
+    func streamsGroups() {
+        var survey = survey()
+        survey.groups = [
+            .init(id: "a", type: "streams"), .init(id: "b", type: "streams", isEmpty: true),
+            .init(id: "c", type: "share"), .init(id: "d", type: "streams"),
+        ]
+        #expect(
+            lines(survey) == [
+                "blocker: groups a, d: Apus does not serve streams groups",
+                "note: group b: an empty streams group keeps its name, and Apus does not serve it",
+            ])
+    }
+
+    @Test("settings of brokers are checked, except those of a file that was read")
+    func brokerSettings() {
+        var survey = survey()
+        let policy = Given(name: "create.topic.policy.class.name", value: "a.B", isDynamic: false)
+        let tokens = Given(name: "delegation.token.secret.key", value: nil, isDynamic: false)
+        let password = Given(name: "ssl.keystore.password", value: nil, isDynamic: false)
+        survey.brokers = [
+            (BrokerID(1), [policy, Given(name: "listeners", value: "PLAINTEXT://:1")]),
+            (BrokerID(2), [policy, tokens, password]),
+        ]
+        survey.allBrokers = [
+            Given(name: "min.insync.replicas", value: "2"),
+            Given(name: "num.io.threads", value: "9"),
+        ]
+        let starts = [
+            "note: all brokers: the dynamic setting num.io.threads", "blocker: broker 1: listeners",
+            "blocker: broker 2: server.properties: create.topic.policy.class.name",
+            "blocker: broker 2: delegation.token.secret.key",
+            "note: broker 2: server.properties was not given",
+        ]
+        let lines = lines(survey)
+        #expect(lines.count == starts.count, "\(lines)")
+        for (line, start) in zip(lines, starts) { #expect(line.hasPrefix(start)) }
+    }
+
+    @Test("tiered topics and lagging replicas are blockers, and a pause is a note")
+    func topics() {
+        var survey = survey()
+        survey.topics = [
+            .init(name: "tiered", settings: [Given(name: "remote.storage.enable", value: "true")]),
+            .init(name: "good", partitions: [.init(replicas: 3, inSync: 3)], minimumInSync: 2),
+            .init(name: "behind", partitions: (0..<12).map { _ in .init(replicas: 3, inSync: 2) }),
+            .init(name: "single", partitions: [.init(replicas: 1, inSync: 1)]),
+            .init(name: "tight", partitions: [.init(replicas: 2, inSync: 2)], minimumInSync: 2),
+        ]
+        survey.failures = ["not authorized"]
+        let parts = [
+            "blocker: topic tiered: remote.storage.enable", "behind-9 and 2 more: offline",
+            "note: topic single: one replica", "note: topic tight: min.insync.replicas",
+            "blocker: the check is incomplete",
+        ]
+        let lines = lines(survey)
+        #expect(lines.count == parts.count, "\(lines)")
+        for (line, part) in zip(lines, parts) { #expect(line.contains(part)) }
+    }
+
+    @Test("share.version 2 and dead letters are in the way back")
+    func back() {
+        #expect(survey(["share.version": 1]).findingsForKafka.map(\.severity) == [.note])
+        var survey = survey(["metadata.version": 30, "share.version": 2])
+        let setting = Given(name: "errors.deadletterqueue.topic.name", value: "dlq.jobs")
+        survey.groups = [.init(id: "a", type: "share", settings: [setting])]
+        let blockers = survey.findingsForKafka.filter { $0.severity == .blocker }
+        #expect(blockers.map(\.subject) == [.feature, .group])
+    }
+
+    @Test(
+        "a file has the blockers that brokerd would refuse, and no secret is repeated",
+        arguments: [
+            ("zookeeper.connect=z:2181", "no ZooKeeper"),
+            ("remote.log.storage.system.enable=true", "tiered storage"),
+            ("principal.builder.class=a.B", "Java classes"),
+            ("delegation.token.secret.key=hunter2", "delegation tokens"),
+            ("listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=GSSAPI", "Kerberos"),
+            (
+                "listeners=SSL://:1\ninter.broker.listener.name=SSL\nssl.keystore.location=/absent.jks\n"
+                    + "ssl.keystore.password=hunter2", "TLS of listener SSL"
+            ),
+        ])
+    func file(text: String, reason: String) throws {
+        let findings = try findings(ofFile: text)
+        #expect(
+            findings.contains { $0.severity == .blocker && $0.problem.contains(reason) },
+            "\(findings)")
+        #expect(!"\(findings)".contains("hunter2"))
+    }
+
+    @Test("a file saved on Windows is read, and a setting without effect is a note")
+    func savedFile() throws {
+        let findings = try findings(ofFile: "\u{feff}node.id=1\r\nnum.io.threads=8\r\n")
+        #expect(
+            lines(findings) == ["note: Kafka settings that have no effect here: num.io.threads"])
+    }
+
+    @Test("a running cluster is asked, and only a blocker fails the command")
+    func command() async throws {
+        let broker = try TestBroker()
+        _ = await apus("topic", "create", "t", at: broker.address)
+        let passed = await apus("migrate", "check", at: broker.address)
+        #expect(passed.code == .success && passed.lines.last == "0 blockers, 3 notes", "\(passed)")
+        #expect(passed.output.contains("note: topic t: one replica"))
+        #expect(await apus("migrate", "check", "--back", at: broker.address).code == .success)
+
+        let place = try Place()
+        let path = place.path + "/server.properties"
+        try Data("node.id=1\nzookeeper.connect=z\n".utf8).write(to: URL(fileURLWithPath: path))
+        let failed = await apus("migrate", "check", path, "--json", at: broker.address)
+        #expect(failed.code == .failed)
+        let objects = try failed.objects()
+        #expect(objects.map { $0["severity"] as? String } == ["blocker", "note", "note"])
+        #expect((objects.first?["problem"] as? String)?.hasPrefix("\(path):2: zookeeper") == true)
+        #expect(
+            await apus("migrate", "check", place.path + "/absent", at: broker.address).code
+                == .usage)
+    }
+}
