@@ -9,7 +9,8 @@ package enum TopicName {
     /// Whether brokers keep the topic for themselves.
     package static func isInternal(_ name: String) -> Bool {
         name.utf8.first == UInt8(ascii: "_")
-            && (name == "__consumer_offsets" || name == "__transaction_state")
+            && (name == "__consumer_offsets" || name == "__transaction_state"
+                || name == "__share_group_state")
     }
 
     /// Why no topic can have this name; nil when one can.

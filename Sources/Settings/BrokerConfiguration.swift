@@ -63,6 +63,11 @@ package struct BrokerConfiguration: Sendable {
     package let transactions: TransactionSettings
     package let transactionsTopic: CoordinatorTopic
     package let verifiesTransactions: Bool
+    package let shareCoordinator: ShareCoordinatorSettings
+    package let shareStatesTopic: CoordinatorTopic
+    package var coordinatorTopics: [CoordinatorTopic] {
+        [offsetsTopic, transactionsTopic, shareStatesTopic]
+    }
 
     // Rounds of background work.
     package let retentionCheckMilliseconds: Int64
@@ -119,6 +124,8 @@ package struct BrokerConfiguration: Sendable {
         transactions = TransactionSettings(values)
         transactionsTopic = .ofTransactions(values)
         verifiesTransactions = values.bool("transaction.partition.verification.enable")
+        shareCoordinator = ShareCoordinatorSettings(values)
+        shareStatesTopic = .ofShareStates(values)
 
         retentionCheckMilliseconds = values.int64("log.retention.check.interval.ms")
         flushCheckMilliseconds = values.int64("log.flush.scheduler.interval.ms")
@@ -218,6 +225,7 @@ extension GroupSettings {
         offsetRetention = values.int64("offsets.retention.minutes") * 60_000
         offsetExpiryInterval = values.int64("offsets.retention.check.interval.ms")
         consumer = ConsumerGroupSettings(values)
+        share = ShareGroupSettings(values)
     }
 }
 

@@ -16,7 +16,8 @@ package enum ConfigurationDocumentation {
                 + "Settings that Kafka does not have are marked \"Apus only\".",
             "`brokerd` reads settings from a Kafka properties file and from `--override "
                 + "key=value`, which takes precedence. Unknown names and invalid values prevent "
-                + "startup, and are all reported at once.",
+                + "startup, and are all reported at once. Only for `group.share.*` and "
+                + "`share.coordinator.*` is an invalid value a warning, and the default is used.",
             "",
             "*Cluster-wide* settings can be changed while the broker runs; the others are "
                 + "read only at startup.",
@@ -35,7 +36,7 @@ package enum ConfigurationDocumentation {
         lines += table(ConfigurationKey.topicKeys)
         lines += [
             "", "## Group settings", "",
-            "Settings of one group of the consumer protocol (KIP-848), set by group id "
+            "Settings of one group of the consumer protocol (KIP-848), or of one share group, set by group id "
                 + "even if the group does not exist. A group that does not override a setting "
                 + "inherits the listed broker setting.",
             "",
@@ -72,7 +73,7 @@ package enum ConfigurationDocumentation {
                 + "node's listener, if `listener.security.protocol.map` names it.",
             "", "## Kafka's settings without effect", "",
             "These are accepted, so that a file written for Kafka works. One log line "
-                + "lists those that were found.",
+                + "lists those that were found. A prefix covers the names that are not listed above.",
             "",
             (prefixes + names).joined(separator: ", ") + ".",
             "", "## Kafka's settings that are refused", "",

@@ -182,6 +182,8 @@ extension ConfigurationKey {
         case elements([String])
         /// Of a list: replicas as `partition:broker`, or `*` alone for all of them.
         case replicas
+        /// Where a share group starts.
+        case offsetReset
 
         /// For people; nil where everything goes.
         package var description: String? {
@@ -195,6 +197,7 @@ extension ConfigurationKey {
             case .oneOfAnyCase(let values): "one of \(values.joined(separator: ", ")) (any case)"
             case .elements(let values): "any of \(values.joined(separator: ", "))"
             case .replicas: "partition:broker, or * alone"
+            case .offsetReset: "earliest, latest, or by_duration:PnDTnHnMn.nS"
             }
         }
 
@@ -215,6 +218,7 @@ extension ConfigurationKey {
             case .elements(let values):
                 good = ConfigurationText.list(text).allSatisfy(values.contains)
             case .replicas: good = ThrottledReplicas(text) != nil
+            case .offsetReset: good = ShareGroupSettings.OffsetReset(trimmed) != nil
             }
             return good ? nil : "is not allowed: \(description ?? "")"
         }

@@ -95,6 +95,7 @@ package struct ConfigurationLoader {
         checkSecurity(addresses)
         checkTimes()
         checkConsumerGroups()
+        checkShareGroups()
         return addresses
     }
 
@@ -134,8 +135,10 @@ package struct ConfigurationLoader {
         let providers = ConfigProviders(written[ConfigProviders.setting]?.value)
         for property in properties where written[property.key] == property {
             let (name, value) = (property.key, property.value)
-            if ConfigurationKey.broker(name) != nil {
-                if let problem = providers.problem(with: value, of: name) {
+            if let key = ConfigurationKey.broker(name) {
+                if key.toleratesBadValue, let problem = key.problem(with: value) {
+                    warn(name, "\(name)=\(value) \(problem); the default is used")
+                } else if let problem = providers.problem(with: value, of: name) {
                     refuse(name, because: problem)
                     distrust(name)
                 } else {

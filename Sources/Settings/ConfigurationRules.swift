@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// Whether settings may be changed as a client asks. Every answer is a sentence for the client that
@@ -74,8 +75,8 @@ package enum ConfigurationRules {
     /// One setting of a single group.
     package static func validateGroup(_ name: String, _ value: String) -> String? {
         guard let key = ConfigurationKey.group(name) else {
-            for kind in ["share", "streams"] where name.hasPrefix("\(kind).") {
-                return "\(name) is a setting of \(kind) groups, which are not supported"
+            if name.hasPrefix("streams.") {
+                return "\(name) is a setting of streams groups, which are not supported"
             }
             let names = ConfigurationKey.ownGroupKeys.map(\.name)
             return "\(name) is not a group setting" + didYouMean(name, among: names)
@@ -94,21 +95,32 @@ package enum ConfigurationRules {
                 broker.layers.value(of: $0, own: own[name], from: .dynamicGroup)?.text
             }
         }
-        for (name, bound) in GroupConfiguration.bounds {
-            let value = values.int64(name)
-            if value < bounds.int64(bound.least) {
-                return "\(name)=\(value) is less than \(bound.least)=\(bounds.int64(bound.least))"
-            }
-            if value > bounds.int64(bound.most) {
-                return "\(name)=\(value) is more than \(bound.most)=\(bounds.int64(bound.most))"
+        typealias Share = ShareGroupSettings.OwnSetting
+        // A broker may start with share defaults that are out of bounds, so only own values count.
+        let bounded =
+            [
+                GroupConfiguration.session, GroupConfiguration.heartbeat,
+                GroupConfiguration.assignment,
+            ]
+            + GroupConfiguration.boundedShareSettings.filter { own[$0] != nil }
+        for name in bounded {
+            let problem = GroupConfiguration.problem(
+                with: values.int64(name), of: name, bounds: bounds)
+            if let problem { return problem }
+        }
+        for (heartbeat, session) in [
+            (GroupConfiguration.heartbeat, GroupConfiguration.session),
+            (Share.heartbeatInterval.rawValue, Share.sessionTimeout.rawValue),
+        ] where own[heartbeat] != nil || own[session] != nil {
+            if let problem = GroupConfiguration.problem(with: heartbeat, in: session, values) {
+                return problem
             }
         }
-        let (session, heartbeat) = (GroupConfiguration.session, GroupConfiguration.heartbeat)
-        if values.int64(heartbeat) >= values.int64(session) {
-            return "\(heartbeat)=\(values.int64(heartbeat)) is not less than"
-                + " \(session)=\(values.int64(session))"
+        let topic = values.string(Share.deadLetterTopic.rawValue)
+        if topic.isEmpty { return nil }
+        return broker.groups.share.problem(withDeadLetterTopic: topic).map {
+            "\(Share.deadLetterTopic.rawValue)=\(topic) is not allowed. \($0)"
         }
-        return nil
     }
 
     /// Keeps the part of the name that says for which listener it is.

@@ -1,29 +1,49 @@
 internal import ApusMetadata
 
-/// The settings of a single group of the new consumer protocol (KIP-848): its own, else the
-/// broker's. What they become at work is Coordination's `ConsumerGroupSettings`.
+/// The settings of a single group: its own, else the broker's. The coordinators work with them as
+/// `ConsumerGroupSettings` and `ShareGroupSettings`.
 package enum GroupConfiguration {
     package static let session = ConsumerGroupSettings.OwnSetting.sessionTimeout.rawValue
     package static let heartbeat = ConsumerGroupSettings.OwnSetting.heartbeatInterval.rawValue
     package static let assignment = ConsumerGroupSettings.OwnSetting.assignmentInterval.rawValue
 
-    /// The broker settings between which a group's setting must lie.
-    package static let bounds: KeyValuePairs<String, (least: String, most: String)> = [
-        session: (
-            "group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"
-        ),
-        heartbeat: (
-            "group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"
-        ),
-        assignment: (
-            "group.consumer.min.assignment.interval.ms", "group.consumer.max.assignment.interval.ms"
-        ),
-    ]
+    /// The settings of a share group for which the broker has a default and bounds.
+    static let boundedShareSettings = [
+        ShareGroupSettings.OwnSetting.sessionTimeout, .heartbeatInterval, .assignmentInterval,
+        .lockDuration, .deliveryLimit, .maximumLocks,
+    ].map(\.rawValue)
+
+    /// Checks the setting `KIND.NAME` against the broker's `group.KIND.min.NAME` and
+    /// `group.KIND.max.NAME`.
+    static func problem(with value: Int64, of name: String, bounds: ConfigurationValues) -> String?
+    {
+        let kind = name.prefix { $0 != "." }
+        let rest = name.dropFirst(kind.count)
+        let (least, most) = ("group.\(kind).min\(rest)", "group.\(kind).max\(rest)")
+        if value < bounds.int64(least) {
+            return "\(name)=\(value) is less than \(least)=\(bounds.int64(least))"
+        }
+        if value > bounds.int64(most) {
+            return "\(name)=\(value) is more than \(most)=\(bounds.int64(most))"
+        }
+        return nil
+    }
+
+    /// Checks that the heartbeat interval is shorter than the session timeout.
+    static func problem(
+        with heartbeat: String, in session: String, _ values: ConfigurationValues
+    ) -> String? {
+        if values.int64(heartbeat) < values.int64(session) { return nil }
+        return "\(heartbeat)=\(values.int64(heartbeat)) is not less than"
+            + " \(session)=\(values.int64(session))"
+    }
 }
 
 extension ConfigurationKey {
     /// Every setting of a single group, sorted by name.
-    package static let ownGroupKeys: [ConfigurationKey] = [
+    package static let ownGroupKeys = ownConsumerKeys + ownShareKeys
+
+    private static let ownConsumerKeys: [ConfigurationKey] = [
         inheriting(
             GroupConfiguration.assignment, from: "group.consumer.assignment.interval.ms",
             """
@@ -44,4 +64,56 @@ extension ConfigurationKey {
             group.consumer.max.session.timeout.ms, and greater than the heartbeat interval.
             """),
     ]
+
+    private static let ownShareKeys: [ConfigurationKey] = [
+        share(
+            .copiesDeadLetters, .boolean, default: "false",
+            "Whether a dead letter has the key and the value of its record."),
+        share(
+            .deadLetterTopic, .string, default: "",
+            """
+            The topic that gets a dead letter for each record that is rejected or reaches the \
+            delivery limit; empty for none. Must begin with errors.deadletterqueue.topic.name.prefix.
+            """),
+        bounded(.assignmentInterval, "The minimum time in milliseconds between assignments."),
+        share(
+            .offsetReset, .string, default: "latest", limit: .offsetReset,
+            """
+            Where the group starts in a partition that it has not read yet. by_duration:PT1H starts \
+            with the records of the last hour.
+            """),
+        bounded(
+            .deliveryLimit, limit: .between(2, 25),
+            "The number of deliveries after which a record is archived."),
+        bounded(.heartbeatInterval, "Milliseconds between a member's heartbeats."),
+        share(
+            .isolationLevel, .string, default: "read_uncommitted",
+            limit: .oneOf(["read_committed", "read_uncommitted"]),
+            "With read_committed, records of open and aborted transactions are not delivered."),
+        bounded(.maximumLocks, "The number of records in flight in one partition."),
+        bounded(.lockDuration, "Milliseconds that a member may hold a record."),
+        share(
+            .allowsRenewal, .boolean, default: "true",
+            "Whether members may renew the lock of a record."),
+        bounded(
+            .sessionTimeout, "Milliseconds without a heartbeat after which a member is removed."),
+    ]
+
+    private static func share(
+        _ setting: ShareGroupSettings.OwnSetting, _ kind: Kind, default text: String,
+        limit: Limit = .any, _ documentation: String
+    ) -> ConfigurationKey {
+        ConfigurationKey(
+            setting.rawValue, kind, default: text, limit: limit, .medium, update: .clusterWide,
+            documentation)
+    }
+
+    private static func bounded(
+        _ setting: ShareGroupSettings.OwnSetting, limit: Limit? = nil, _ documentation: String
+    ) -> ConfigurationKey {
+        let name = setting.rawValue.dropFirst("share.".count)
+        return inheriting(
+            setting.rawValue, from: "group.share.\(name)", limit: limit,
+            "\(documentation) Must be between group.share.min.\(name) and group.share.max.\(name).")
+    }
 }

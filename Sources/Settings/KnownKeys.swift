@@ -69,7 +69,7 @@ package enum KnownKeys {
 
     private static let changeable: Set<String> = [
         "follower.fetch.last.tiered.offset.enable", "group.coordinator.cached.buffer.max.bytes",
-        "group.share.assignment.interval.ms", "group.streams.assignment.interval.ms",
+        "group.streams.assignment.interval.ms",
         "log.local.retention.bytes", "log.local.retention.ms",
         "num.io.threads", "num.replica.fetchers", "metric.reporters", "principal.builder.class",
         "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",

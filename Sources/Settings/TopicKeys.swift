@@ -13,6 +13,8 @@ extension ConfigurationKey {
         ("Groups", groupKeys),
         ("Groups of the new consumer protocol", consumerGroupKeys),
         ("Offsets of groups", offsetsKeys),
+        ("Share groups", shareGroupKeys),
+        ("Share coordinator", shareCoordinatorKeys),
         ("Transactions", transactionKeys),
         ("Segments and sizes", logSegmentKeys),
         ("Retention", logRetentionKeys),
@@ -62,9 +64,10 @@ extension ConfigurationKey {
     /// - Parameters:
     ///   - first: the broker setting in the new setting's unit, which wins.
     ///   - others: those that count when `first` is not set, best first, with their unit's factor.
+    ///   - limit: if it differs from that of `first`.
     static func inheriting(
         _ name: String, from first: String, or others: [Synonym] = [], effect: Effect = .full,
-        _ documentation: String
+        limit: Limit? = nil, _ documentation: String
     ) -> ConfigurationKey {
         let synonyms = [Synonym(name: first, factor: 1)] + others
         let declared = synonyms.map { synonym in
@@ -76,7 +79,8 @@ extension ConfigurationKey {
         let fallback = declared.first { $0.key.defaultText != nil }
         let text = fallback.flatMap { scaled($0.key.defaultText, by: $0.factor) }
         return ConfigurationKey(
-            name, declared[0].key.kind, default: text, limit: declared[0].key.limit, .medium,
+            name, declared[0].key.kind, default: text, limit: limit ?? declared[0].key.limit,
+            .medium,
             update: .clusterWide, effect: effect, synonyms: synonyms, documentation)
     }
 
@@ -203,6 +207,9 @@ extension ConfigurationKey {
             Whether an out-of-sync replica may become leader when no other has been available for \
             `broker.session.timeout.ms`. This can lose records.
             """),
+        .init(
+            "errors.deadletterqueue.group.enable", .boolean, default: "false", .medium,
+            update: .clusterWide, "Whether share groups may write dead letters to this topic."),
     ]
 
     private static let compactionTopicKeys: [ConfigurationKey] = [

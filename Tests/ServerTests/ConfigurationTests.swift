@@ -31,7 +31,7 @@ struct BrokerConfigurationTests {
             "socket.request.max.bytes": "104857600", "log.dirs": "/tmp/kraft-combined-logs",
             "num.partitions": "1", "num.recovery.threads.per.data.dir": "1",
             "offsets.topic.replication.factor": "1",
-            "share.coordinator.state.topic.min.isr": "1",
+            "share.coordinator.state.topic.min.isr": "1", "share.coordinator.threads": "1",
             "transaction.state.log.replication.factor": "1",
             "transaction.state.log.min.isr": "1", "log.retention.hours": "168",
             "log.segment.bytes": "1073741824", "log.retention.check.interval.ms": "300000",
@@ -331,7 +331,7 @@ struct ConfigurationEntryTests {
         #expect(entry.source == .staticBroker)
         #expect(entries.map(\.name) == entries.map(\.name).sorted())
         #expect(!entries.contains { $0.name == "internal.segment.bytes" })
-        #expect(entries.count == 35)
+        #expect(entries.count == 36)
     }
 
     @Test("a broker's entries say which can be changed")

@@ -12,6 +12,7 @@ import Testing
 @testable import ApusMetadata
 @testable import ApusReplication
 @testable import ApusRequests
+@testable import ApusSettings
 
 /// Runs each job before `submit` returns.
 private struct AtOnce: BackgroundWork {
@@ -111,7 +112,8 @@ final class CrossingTests {
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: PosixClock())
         let driver = ShardHandle(
-            of: partition, loader, steps: steps, compression: .none, cluster: lone.image
+            of: partition, loader, steps: steps, topic: try BrokerConfiguration().transactionsTopic,
+            cluster: lone.image
         ) { _, _ in }
         defer { driver.resign() }
         driver.start()
@@ -143,10 +145,11 @@ final class CrossingTests {
             return TransactionShard(settings: TransactionSettings(), cluster: image)
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: world.clock)
+        let topic = try BrokerConfiguration().transactionsTopic
         try partition.truncate(in: partition.generation) { _ in
             try? lone.elect(1, epoch: 7, followers: [2])
             ShardHandle(
-                of: partition, loader, steps: steps, compression: .none, cluster: lone.image
+                of: partition, loader, steps: steps, topic: topic, cluster: lone.image
             ) { _, _ in }.start()
             let started = DispatchSemaphore(value: 0)
             steps.run { started.signal() }

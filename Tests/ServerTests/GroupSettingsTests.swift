@@ -27,7 +27,7 @@ struct GroupSettingsTests {
     ) throws -> DescribeConfigsResponse.DescribeConfigsResult {
         var resource = DescribeConfigsRequest.DescribeConfigsResource()
         (resource.resourceType, resource.resourceName) = (32, group)
-        resource.configurationKeys = nil
+        resource.configurationKeys = ["consumer.assignment.interval.ms", interval, session]
         var request = DescribeConfigsRequest()
         request.resources = [resource]
         request.includeSynonyms = true
@@ -82,7 +82,7 @@ struct GroupSettingsTests {
             ("consumer.heartbeat.interval.ms", "0", "at least 1"),
             ("consumer.heartbeat.interval", "6000", "did you mean consumer.heartbeat.interval.ms"),
             ("consumer.assignment.interval.ms", "15001", "max.assignment.interval.ms"),
-            ("share.session.timeout.ms", "45000", "share groups"),
+            ("share.session.timeout.ms", "44999", "group.share.min.session.timeout.ms"),
             ("streams.num.standby.replicas", "1", "streams groups"),
             ("retention.ms", "1", "is not a group setting"),
         ])

@@ -1,3 +1,4 @@
+import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
@@ -86,7 +87,8 @@ final class BrokerParts {
             network: peers)
         let view = partitions.view
         coordinators = Coordinators(
-            configuration, view: view, network: peers, world: world, memory: nil,
+            configuration, view: view, network: peers, world: world, controller: NoController(),
+            memory: nil,
             damage: DamageWatch(configuration, view: view, network: peers, world: world, meter: nil)
         )
         publication = Publication(partitions: partitions, observer: coordinators) { _ in }
@@ -131,4 +133,13 @@ final class BrokerParts {
 
     /// The partition "t-0", if it is served.
     var partition: Partition? { partitions.view.now.partitions(of: "t").first ?? nil }
+}
+
+private struct NoController: ControllerAccess {
+    func call<Request: ControllerRequest>(
+        _: Request, from _: RequestOrigin,
+        _ answer: @escaping @Sendable (Result<Request.Response, Refusal>) -> Void
+    ) {
+        answer(.failure(Refusal(.notController, "there is no controller")))
+    }
 }

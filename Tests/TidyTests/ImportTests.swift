@@ -90,7 +90,7 @@ struct ImportTests {
     func requestFolders() {
         let order = [
             "Authorization", "Meters", "Runtime", "Shards", "Coordinators", "Fetch", "Produce",
-            "Handlers", "Security", "Routes",
+            "Shares", "Handlers", "Security", "Routes",
         ]
         let files = SourceTree.shipped.filter { $0.module == "Requests" }
         #expect(Set(files.map { $0.components[2] }) == Set(order))

@@ -3,7 +3,7 @@ package import ApusPrimitives
 package import ApusWireProtocol
 
 /// A coordinator's state machine for one partition of the topic that it keeps: that of groups and
-/// their offsets, or that of transactions. Performs no I/O.
+/// their offsets, of transactions, or of share partitions. Performs no I/O.
 ///
 /// The cycle, for each request and timer: a *step* decides and returns effects; the records among
 /// them are appended by the driver and come back through `appended`, which replays them and goes

@@ -14,7 +14,7 @@ extension ConsumerGroupSettings {
         if own.isEmpty { return self }
         var result = self
         for setting in OwnSetting.allCases {
-            guard let value = own[setting.rawValue].flatMap(Self.number),
+            guard let value = own[setting.rawValue].flatMap({ Int32($0.trimmedSetting) }),
                 value >= (setting == .assignmentInterval ? 0 : 1)
             else { continue }
             switch setting {
@@ -25,14 +25,15 @@ extension ConsumerGroupSettings {
         }
         return result
     }
+}
 
+extension String {
     /// Settings are kept as they were written, with spaces around them if there were any.
-    private static func number(_ text: String) -> Int32? {
+    var trimmedSetting: String {
         let isSpace = { (scalar: Unicode.Scalar) in scalar.value <= 0x20 }
-        let scalars = text.unicodeScalars
-        guard let first = scalars.firstIndex(where: { !isSpace($0) }),
-            let last = scalars.lastIndex(where: { !isSpace($0) })
-        else { return nil }
-        return Int32(String(scalars[first...last]))
+        guard let first = unicodeScalars.firstIndex(where: { !isSpace($0) }),
+            let last = unicodeScalars.lastIndex(where: { !isSpace($0) })
+        else { return "" }
+        return String(unicodeScalars[first...last])
     }
 }

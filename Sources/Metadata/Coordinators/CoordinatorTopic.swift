@@ -8,6 +8,8 @@ package struct CoordinatorTopic: Equatable, Sendable {
     package static let offsets = "__consumer_offsets"
     /// That of transactions.
     package static let transactions = "__transaction_state"
+    /// That of share partitions.
+    package static let shareStates = "__share_group_state"
 
     package let name: String
     package let partitions: Int32
@@ -20,6 +22,9 @@ package struct CoordinatorTopic: Equatable, Sendable {
     package let loadBytes: Int
     /// nil: that of every topic. Where it is set, no replica may lead that lacks records.
     package var minInSyncReplicas: Int?
+    /// How long a response waits for its records to be committed. The default is that of Kafka's
+    /// `offsets.commit.timeout.ms`.
+    package var commitMilliseconds: Int64 = 5000
 
     /// The request's part that makes the topic in a cluster of so many live brokers.
     package func creation(brokers: Int) -> CreateTopicsRequest.CreatableTopic {
@@ -28,10 +33,14 @@ package struct CoordinatorTopic: Equatable, Sendable {
         topic.numPartitions = partitions
         topic.replicationFactor = Int16(clamping: max(1, min(Int(replicationFactor), brokers)))
         var settings = [
-            ("cleanup.policy", "compact"),
+            ("cleanup.policy", name == Self.shareStates ? "delete" : "compact"),
             ("compression.type", name == Self.transactions ? "uncompressed" : "producer"),
             ("segment.bytes", String(segmentBytes)),
         ]
+        // Only the share coordinator knows which of its records are no longer needed.
+        if name == Self.shareStates {
+            settings += [("retention.ms", "-1"), ("retention.bytes", "-1")]
+        }
         if let minInSyncReplicas {
             settings.append(("min.insync.replicas", String(minInSyncReplicas)))
             settings.append(("unclean.leader.election.enable", "false"))

@@ -1,4 +1,123 @@
+package import ApusPrimitives
+
+/// What can be set for a single share group.
 extension ShareGroupSettings {
-    /// The settings of a group that has `own` settings.
-    package func with(_ own: ResourceConfiguration) -> Self { self }
+    /// Kafka's names.
+    package enum OwnSetting: String, Sendable {
+        case sessionTimeout = "share.session.timeout.ms"
+        case heartbeatInterval = "share.heartbeat.interval.ms"
+        case assignmentInterval = "share.assignment.interval.ms"
+        case lockDuration = "share.record.lock.duration.ms"
+        case deliveryLimit = "share.delivery.count.limit"
+        case maximumLocks = "share.partition.max.record.locks"
+        case offsetReset = "share.auto.offset.reset"
+        case isolationLevel = "share.isolation.level"
+        case allowsRenewal = "share.renew.acknowledge.enable"
+        case deadLetterTopic = "errors.deadletterqueue.topic.name"
+        case copiesDeadLetters = "errors.deadletterqueue.copy.record.enable"
+    }
+
+    /// The topic setting that lets share groups write dead letters to a topic.
+    package static let deadLetterSwitch = "errors.deadletterqueue.group.enable"
+
+    /// The settings of a group that has `own` settings. Another release may have written them, so
+    /// values that are out of range are ignored.
+    package func with(_ own: ResourceConfiguration) -> Self {
+        var result = self
+        for setting in own.settings {
+            guard let name = OwnSetting(rawValue: setting.name) else { continue }
+            result.set(name, to: setting.value.trimmedSetting)
+        }
+        return result
+    }
+
+    private mutating func set(_ setting: OwnSetting, to text: String) {
+        func number(_ range: ClosedRange<Int32>) -> Int32? {
+            Int32(text).flatMap { range.contains($0) ? $0 : nil }
+        }
+        switch setting {
+        case .sessionTimeout: sessionTimeout = number(1...Int32.max) ?? sessionTimeout
+        case .heartbeatInterval: heartbeatInterval = number(1...Int32.max) ?? heartbeatInterval
+        case .assignmentInterval: assignmentInterval = number(0...Int32.max) ?? assignmentInterval
+        case .lockDuration: lockDuration = number(1000...3_600_000) ?? lockDuration
+        case .deliveryLimit: deliveryLimit = number(2...25).map { Int16($0) } ?? deliveryLimit
+        case .maximumLocks: maximumLocks = number(100...10_000) ?? maximumLocks
+        case .offsetReset: offsetReset = OffsetReset(text) ?? offsetReset
+        case .isolationLevel: readsCommitted = text == "read_committed"
+        case .allowsRenewal: allowsRenewal = text.lowercased() != "false"
+        case .deadLetterTopic: deadLetterTopic = text.isEmpty ? nil : text
+        case .copiesDeadLetters: copiesDeadLetters = text.lowercased() == "true"
+        }
+    }
+
+    /// Why dead letters may not go to a topic of this name; nil if they may.
+    package func problem(withDeadLetterTopic name: String) -> String? {
+        if let problem = TopicName.problem(with: name) { return problem }
+        if name.utf8.starts(with: "__".utf8) {
+            return "The name of a dead-letter topic must not begin with '__'."
+        }
+        if !name.utf8.starts(with: deadLetterPrefix.utf8) {
+            return "The name of a dead-letter topic must begin with '\(deadLetterPrefix)' "
+                + "(errors.deadletterqueue.topic.name.prefix)."
+        }
+        return nil
+    }
+}
+
+extension MetadataImage {
+    /// Whether the topic's settings let share groups write dead letters to it.
+    package func acceptsDeadLetters(_ topic: String) -> Bool {
+        configuration(of: ConfigResource(.topic, topic))[ShareGroupSettings.deadLetterSwitch]?
+            .trimmedSetting.lowercased() == "true"
+    }
+
+    /// A registered broker that would drop dead letters, because it lacks `share.version` 2.
+    package var brokerWithoutDeadLetters: BrokerID? {
+        brokers.values.first { broker in
+            !broker.features.contains { $0.name == "share.version" && $0.maximum >= 2 }
+        }?.id
+    }
+}
+
+extension ShareGroupSettings.OffsetReset {
+    /// Parses `earliest`, `latest`, or `by_duration:` and an ISO 8601 duration.
+    package init?(_ text: String) {
+        let prefix = "by_duration:"
+        switch text {
+        case "earliest": self = .earliest
+        case "latest": self = .latest
+        default:
+            guard text.hasPrefix(prefix),
+                let milliseconds = Self.milliseconds(text.dropFirst(prefix.count).uppercased())
+            else { return nil }
+            self = .byDuration(milliseconds: milliseconds)
+        }
+    }
+
+    /// Parses `PnDTnHnMn.nS`, in which any part may be missing. As in Kafka, there are no years,
+    /// months or weeks.
+    private static func milliseconds(_ duration: String) -> Int64? {
+        guard duration.first == "P", duration.count > 1, duration.last != "T" else { return nil }
+        var (rest, total) = (duration.dropFirst(), Int64(0))
+        let units: KeyValuePairs<Character, Int64> = [
+            "D": 86_400_000, "H": 3_600_000, "M": 60_000, "S": 1000,
+        ]
+        func digits(_ text: Substring) -> Substring { text.prefix { $0.isASCII && $0.isNumber } }
+        for (unit, factor) in units {
+            if unit == "H", !rest.isEmpty, rest.removeFirst() != "T" { return nil }
+            let whole = digits(rest)
+            var (after, fraction) = (rest.dropFirst(whole.count), Int64(0))
+            if unit == "S", after.first == "." || after.first == "," {
+                let decimals = digits(after.dropFirst())
+                after = after.dropFirst(1 + decimals.count)
+                fraction = Int64((String(decimals) + "000").prefix(3)) ?? 0
+            }
+            guard after.first == unit else { continue }
+            // The bound keeps the sum of the four parts from overflowing.
+            guard let count = Int64(whole), count <= Int64.max / 8 / factor else { return nil }
+            total += count * factor + fraction
+            rest = after.dropFirst()
+        }
+        return rest.isEmpty ? total : nil
+    }
 }

@@ -25,11 +25,13 @@ struct ScrapeSource: MetricsSource {
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
         coordinators.groups.overviews { groups in
             coordinators.transactions.overviews { transactions in
-                quorum.survey { quorum in
-                    let accepted = world.background.submit(to: .maintenance) {
-                        body(Exposition(families(groups, transactions, quorum)))
+                coordinators.shares.overviews { shares in
+                    quorum.survey { quorum in
+                        let accepted = world.background.submit(to: .maintenance) {
+                            body(Exposition(families(groups, transactions, shares, quorum)))
+                        }
+                        if !accepted { body(nil) }
                     }
-                    if !accepted { body(nil) }
                 }
             }
         }
@@ -38,7 +40,7 @@ struct ScrapeSource: MetricsSource {
     /// In the order in which they are shown.
     private func families(
         _ overviews: [GroupOverview], _ transactions: [TransactionOverview],
-        _ quorum: QuorumSurvey
+        _ shares: [ShareShard.Overview], _ quorum: QuorumSurvey
     ) -> [MetricFamily] {
         let view = view.now
         let partitions = PartitionSurvey(view, node: node)
@@ -47,7 +49,7 @@ struct ScrapeSource: MetricsSource {
             stateFamilies(partitions), brokerFamilies(view.image), quorumFamilies(quorum),
             requestFamilies(), connectionFamilies(), trafficFamilies(partitions),
             logFamilies(partitions), topicFamilies(partitions, view.image), groupFamilies(groups),
-            transactionFamilies(transactions),
+            transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             producerFamilies(partitions, view.settings.transactions),
             processFamilies(ProcessUsage(world.files)),
         ]

@@ -218,17 +218,21 @@ extension DeleteGroupsRequest: GuardedRequest {
 
 extension FindCoordinatorRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<FindCoordinatorResponse> {
-        let isTransaction = keyType == 1
-        let code: ErrorCode =
-            isTransaction ? .transactionalIdAuthorizationFailed : .groupAuthorizationFailed
+        let (wish, code): (AccessOperation, ErrorCode) =
+            switch keyType {
+            case 1: (.describe, .transactionalIdAuthorizationFailed)
+            case 2: (.clusterAction, .clusterAuthorizationFailed)
+            default: (.describe, .groupAuthorizationFailed)
+            }
+        let type = keyType
         func resource(_ key: String) -> AccessResource {
-            isTransaction ? .transactionalID(key) : .group(key)
+            type == 1 ? .transactionalID(key) : type == 2 ? .cluster : .group(key)
         }
         // Before version 4 there is one key, and no list.
-        if coordinatorKeys.isEmpty, !access.allows(.describe, resource(key)) {
+        if coordinatorKeys.isEmpty, !access.allows(wish, resource(key)) {
             return .refused(.with { ($0.errorCode, $0.nodeId, $0.port) = (code.rawValue, -1, -1) })
         }
-        let answers = access.takeRefused(from: &coordinatorKeys, .describe, resource).map { key in
+        let answers = access.takeRefused(from: &coordinatorKeys, wish, resource).map { key in
             var answer = FindCoordinatorResponse.Coordinator()
             (answer.key, answer.errorCode) = (key, code.rawValue)
             (answer.nodeId, answer.port) = (-1, -1)

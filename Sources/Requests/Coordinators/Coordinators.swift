@@ -1,26 +1,50 @@
+package import ApusCoordination
 internal import ApusCoordinatorShards
 package import ApusMetadata
+internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusReplication
 package import ApusSettings
 
-/// What this broker coordinates: groups and transactions, and what those need of partitions.
+/// What this broker coordinates: groups, transactions and share partitions, and what those need of partitions.
 package struct Coordinators: LeadershipObserver {
     package let groups: GroupCoordinator
     package let transactions: TransactionCoordinator
+    package let shares: ShareCoordinator
+    let shareStates: ShareStates
+    let topicCreation: TopicCreation
     let markerWriter: MarkerWriter
     let verifier: TransactionVerifier
     package let markers: MarkerDelivery
     private let peers: (markers: PeerDirectory, verifier: PeerDirectory)
+    let deadLetterPeers: PeerDirectory
 
     package init(
         _ configuration: BrokerConfiguration, view: CurrentView, network: PeerNetwork, world: World,
-        memory: MemoryShares?, damage: DamageWatch
+        controller: any ControllerAccess, memory: MemoryShares?, damage: DamageWatch
     ) {
         let groupMemory = MemoryAllowance(limit: memory?.groups ?? .max)
         let idMemory = MemoryAllowance(limit: memory?.transactions ?? .max)
         let (loops, settings) = (network.loops, configuration.groups)
+        func directory(_ use: String) -> PeerDirectory {
+            PeerDirectory(
+                view: view, listener: configuration.interBrokerListenerName, network: network,
+                loop: loops[0], clientID: "apus-\(use)-\(configuration.nodeID)")
+        }
+        topicCreation = TopicCreation(
+            controller: controller, view: view, coordinatorTopics: configuration.coordinatorTopics)
+        let shareMemory = MemoryAllowance(limit: memory?.shareStates ?? .max)
+        let upkeep = configuration.shareCoordinator
+        shares = ShareCoordinator(
+            configuration.shareStatesTopic, view: view, loops: loops, world: world, damage: damage,
+            make: { ShareShard(settings: upkeep, memory: shareMemory, cluster: $0) },
+            handleOrder: { offset, lease in lease.run { $0.prune(before: offset) } })
+        let shareStates = ShareStates(
+            view: view, shards: shares, peers: directory("share-states"), creation: topicCreation,
+            clock: world.clock)
+        self.shareStates = shareStates
+        deadLetterPeers = directory("dead-letters")
         groups = GroupCoordinator(
             configuration.offsetsTopic, view: view, loops: loops, world: world, damage: damage,
             make: {
@@ -29,11 +53,6 @@ package struct Coordinators: LeadershipObserver {
             },
             handleOrder: { _, _ in })
         markerWriter = MarkerWriter(view: view, groups: groups, clock: world.clock)
-        func directory(_ use: String) -> PeerDirectory {
-            PeerDirectory(
-                view: view, listener: configuration.interBrokerListenerName, network: network,
-                loop: loops[0], clientID: "apus-\(use)-\(configuration.nodeID)")
-        }
         // Two connections: answers to markers wait for followers, and would hold up later answers.
         peers = (directory("markers"), directory("transactions"))
         let markers = MarkerDelivery(
@@ -54,14 +73,18 @@ package struct Coordinators: LeadershipObserver {
     package func metadataWillChange(to image: MetadataImage) {
         groups.announce(image)
         transactions.announce(image)
+        shares.announce(image)
     }
 
     /// After each new view; see `ShardSet.apply`.
     package func replicasChanged() {
+        shares.apply()
         groups.apply()
         transactions.apply()
         peers.markers.giveUpFenced()
         peers.verifier.giveUpFenced()
+        shareStates.giveUpFenced()
+        deadLetterPeers.giveUpFenced()
     }
 
     /// Refuses everyone who waits: the broker stops.
@@ -70,5 +93,8 @@ package struct Coordinators: LeadershipObserver {
         markers.stop()
         verifier.stop()
         groups.stop()
+        shareStates.stop()
+        shares.stop()
+        deadLetterPeers.loop.execute { [deadLetterPeers] in deadLetterPeers.close() }
     }
 }

@@ -1,15 +1,16 @@
+internal import ApusCoordinatorShards
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
 
-/// FindCoordinator, versions 0 to 6: the broker that coordinates a group or a transactional id, which
-/// leads its partition of `__consumer_offsets` or `__transaction_state`.
+/// FindCoordinator, versions 0 to 6: the broker that coordinates a group, a transactional id or a share
+/// partition, which leads its partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`.
 ///
 /// - Several keys at once from 4 (KIP-699).
 /// - The topic is made when the first coordinator is looked for; the answer waits for it.
-/// - Share groups are refused.
+/// - Share partitions from 6 (KIP-932), with keys of the form `group:topic id:partition`.
 ///
 /// Announced also because librdkafka takes a broker without it to be older than lz4, and then sends
 /// lz4 batches uncompressed, without a word.
@@ -21,16 +22,18 @@ struct FindCoordinatorHandler: RequestHandler {
     let topicCreation: TopicCreation
 
     /// The topic in which coordinators of the type keep their state; nil for one not known here.
-    private func topic(of type: Int8) -> String? {
+    private func topic(of type: Int8, version: Int16) -> String? {
         switch type {
         case 0: CoordinatorTopic.offsets
         case 1: CoordinatorTopic.transactions
+        case 2 where version >= 6: CoordinatorTopic.shareStates
         default: nil
         }
     }
 
     func handle(_ request: FindCoordinatorRequest, _ call: Call<FindCoordinatorResponse>) {
-        guard let topic = topic(of: request.keyType), view.now.image.topic(named: topic) == nil
+        guard let topic = topic(of: request.keyType, version: call.version),
+            view.now.image.topic(named: topic) == nil
         else { return answer(request, call) }
         topicCreation.create([topic]) { failures in
             answer(request, call, failure: failures[topic])
@@ -48,7 +51,8 @@ struct FindCoordinatorHandler: RequestHandler {
             coordinator.key = key
             do throws(Refusal) {
                 if let failure { throw Refusal(.coordinatorNotAvailable, failure.message) }
-                let broker = try find(key, type: request.keyType, image, brokers)
+                let broker = try find(
+                    key, type: request.keyType, version: call.version, image, brokers)
                 coordinator.nodeId = broker.id.rawValue
                 coordinator.host = broker.host
                 coordinator.port = broker.port
@@ -63,13 +67,20 @@ struct FindCoordinatorHandler: RequestHandler {
     }
 
     private func find(
-        _ key: String, type: Int8, _ image: MetadataImage, _ brokers: [ReachableBroker]
+        _ key: String, type: Int8, version: Int16, _ image: MetadataImage,
+        _ brokers: [ReachableBroker]
     ) throws(Refusal) -> ReachableBroker {
         let leader: BrokerID?
-        switch topic(of: type) {
+        switch topic(of: type, version: version) {
         case CoordinatorTopic.offsets: leader = coordinators.groups.coordinator(of: key, in: image)
         case CoordinatorTopic.transactions:
             leader = coordinators.transactions.coordinator(of: key, in: image)
+        case CoordinatorTopic.shareStates:
+            guard let share = SharePartitionKey(coordinatorKey: key) else {
+                throw Refusal(
+                    .invalidRequest, "'\(key)' is not of the form group:topic id:partition")
+            }
+            leader = coordinators.shares.coordinator(of: share.coordinatorKey, in: image)
         default: throw Refusal(.invalidRequest, "unknown coordinator type \(type)")
         }
         guard let broker = brokers.first(where: { $0.id == leader }) else {

@@ -20,9 +20,7 @@ package enum BrokerRoutes {
             quorum: quorum, peers: peers, clusterID: storage.clusterID)
         let producerIDs = ProducerIDs(
             controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch)
-        let topicCreation = TopicCreation(
-            controller: controller, view: view,
-            coordinatorTopics: [configuration.offsetsTopic, configuration.transactionsTopic])
+        let topicCreation = coordinators.topicCreation
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let checks = ReadChecks(damage: damage, world: world)
         let produce = ProduceHandler(
@@ -66,6 +64,12 @@ package enum BrokerRoutes {
             Route(VoterChangeHandler<RemoveRaftVoterRequest>(leader: leader)),
             Route(DescribeClusterHandler(view: view)),
             Route(DescribeProducersHandler(view: view)),
+            Route(ShareStateHandler<InitializeShareGroupStateRequest>(shards: coordinators.shares)),
+            Route(ShareStateHandler<ReadShareGroupStateRequest>(shards: coordinators.shares)),
+            Route(ShareStateHandler<WriteShareGroupStateRequest>(shards: coordinators.shares)),
+            Route(ShareStateHandler<DeleteShareGroupStateRequest>(shards: coordinators.shares)),
+            Route(
+                ShareStateHandler<ReadShareGroupStateSummaryRequest>(shards: coordinators.shares)),
             controller.route(UnregisterBrokerRequest.self),
             controller.route(UpdateFeaturesRequest.self),
             Route(ListConfigResourcesHandler(view: view)),

@@ -15,6 +15,8 @@ package struct MemoryShares: Sendable {
     package let groups: Int
     /// Transactional ids, and the partitions of their transactions.
     package let transactions: Int
+    /// What the share coordinator stores of share partitions.
+    package let shareStates: Int
     /// Requests that wait for a transaction's coordinator on this broker. Those for other brokers take as much.
     let unverified: Int
     /// Short requests that still wait when their connection is closed. Long ones take as much.
@@ -33,6 +35,7 @@ package struct MemoryShares: Sendable {
         opened = memory / 16
         groups = memory / 8
         transactions = memory / 8
+        shareStates = memory / 16
         unverified = memory / 16
         // Too few to fill the places at a coordinator.
         abandoned = min(memory / 16, 64 << 20)

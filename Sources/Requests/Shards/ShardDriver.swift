@@ -17,9 +17,6 @@ private let patienceMilliseconds: Int64 = 1000
 /// Delay before flushing again after the disk was full.
 private let saveMilliseconds: Int64 = 1000
 
-/// How long an answer waits until its records are committed, as by Kafka's offsets.commit.timeout.ms.
-private let commitMilliseconds: Int64 = 5000
-
 /// Why there is no shard.
 private enum Absence {
     case loading
@@ -72,7 +69,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
     private let generation: ReplicaGeneration
     private let steps: StepQueue
     private let loader: ShardLoader<Shard>
-    private let compression: Compression
+    private let topic: CoordinatorTopic
     private let handleOrder: ShardLease<Shard>.OrderHandler
     private var world: World { loader.world }
 
@@ -100,7 +97,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
 
     init(
         of partition: Partition, in generation: ReplicaGeneration, _ loader: ShardLoader<Shard>,
-        steps: StepQueue, compression: Compression, cluster: MetadataImage,
+        steps: StepQueue, topic: CoordinatorTopic, cluster: MetadataImage,
         handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.loader = loader
@@ -108,7 +105,7 @@ final class ShardDriver<Shard: CoordinatorShard & ~Copyable> {
         self.generation = generation
         self.steps = steps
         self.cluster = cluster
-        self.compression = compression
+        self.topic = topic
         self.handleOrder = handleOrder
         scope = Scope(on: steps)
         commitTimer = Alarm(in: scope)
@@ -149,6 +146,22 @@ extension ShardDriver where Shard: ~Copyable {
     func metadataChanged(_ image: MetadataImage) {
         cluster = image
         shard?.cluster = image
+    }
+
+    /// Deletes the records before `offset`, once the committed records that supersede them are on
+    /// disk. A failure is only logged, because the shard asks again.
+    func prune(before offset: Offset) {
+        _ = scope.submit(to: .loading, of: world.background) { [partition] in
+            Result { () throws(LogError) in try partition.flush() }
+        } then: { [self] flushed in
+            guard partition.highWatermark(leadingIn: generation) != nil else { return }
+            do {
+                try flushed.get()
+                _ = try partition.deleteRecords(before: offset)
+            } catch {
+                world.log(.warn, "cannot delete old records of \(partition.id): \(error)")
+            }
+        }
     }
 
     func resign() { giveUp(.gone("this broker no longer leads \(partition.id)")) }
@@ -350,7 +363,7 @@ extension ShardDriver where Shard: ~Copyable {
     private func encode(_ append: Shard.Append) throws(Refusal) -> Bytes {
         let now = world.clock.wall()
         var builder = RecordBatchBuilder(
-            compression: compression,
+            compression: topic.compression,
             producer: append.transaction.map {
                 .init(id: $0.writer.id, epoch: $0.writer.epoch, baseSequence: -1)
             } ?? .none,
@@ -387,7 +400,7 @@ extension ShardDriver where Shard: ~Copyable {
             deliver()
         }
         if answers.isEmpty || commitTimer.isSet { return }
-        commitTimer.set(after: commitMilliseconds) { [self, last = lastAnswer] in
+        commitTimer.set(after: topic.commitMilliseconds) { [self, last = lastAnswer] in
             let refusal = Refusal(
                 .coordinatorNotAvailable, "too few replicas have the records of \(Shard.subject)")
             while let one = answers.giveUpNext(if: { $0.number <= last }) {

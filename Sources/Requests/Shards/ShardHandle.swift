@@ -2,7 +2,6 @@ internal import ApusCoordinatorShards
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
-internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
@@ -18,7 +17,7 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
 
     init(
         of partition: Partition, _ loader: ShardLoader<Shard>, steps: StepQueue,
-        compression: Compression, cluster: MetadataImage,
+        topic: CoordinatorTopic, cluster: MetadataImage,
         handleOrder: @escaping ShardLease<Shard>.OrderHandler
     ) {
         self.partition = partition
@@ -26,7 +25,7 @@ final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
         self.steps = steps
         driver = LoopBound(
             ShardDriver(
-                of: partition, in: generation, loader, steps: steps, compression: compression,
+                of: partition, in: generation, loader, steps: steps, topic: topic,
                 cluster: cluster, handleOrder: handleOrder), on: steps)
     }
 

@@ -102,7 +102,7 @@ extension ShardSet where Shard: ~Copyable {
         loader.reportDamage = { [damage] in damage?.suspect(partition, at: $0) }
         return Driver(
             of: partition, loader, steps: StepQueue(home: loop, among: loops, clock: world.clock),
-            compression: topic.compression, cluster: image, handleOrder: handleOrder)
+            topic: topic, cluster: image, handleOrder: handleOrder)
     }
 
     /// Refuses everyone who waits: the broker stops.

@@ -32,7 +32,7 @@ package final class Broker: Sendable {
     private let partitions: PartitionSet
     private let lagCheck: LagCheck?
     private let damage: DamageWatch
-    private let coordinators: Coordinators
+    let coordinators: Coordinators
     private let longPolls: LongPolls
     private let housekeeping: Housekeeping
     private let compaction: Compaction
@@ -112,7 +112,7 @@ package final class Broker: Sendable {
             meter: metrics?.meters.damage)
         let coordinators = Coordinators(
             configuration, view: partitions.view, network: peers, world: world,
-            memory: memory, damage: damage)
+            controller: member.channel, memory: memory, damage: damage)
         self.coordinators = coordinators
         let compaction = Compaction(
             storage: storage, view: partitions.view, loop: network.loops[0],

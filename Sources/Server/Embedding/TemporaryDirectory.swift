@@ -23,6 +23,7 @@ final class TemporaryDirectory: Sendable {
             "listeners": "PLAINTEXT://127.0.0.1:0", "num.network.threads": "1",
             "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2",
             "transaction.state.log.num.partitions": "2",
+            "share.coordinator.state.topic.num.partitions": "2",
         ]
     }
 }

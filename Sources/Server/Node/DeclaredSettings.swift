@@ -50,12 +50,27 @@ final class DeclaredSettings: ConfigurationSchema {
         case .topic:
             ConfigurationRules.validateTopic(
                 overrides: configuration.dictionary, broker: broker)
-        case .group: ConfigurationRules.validateGroup(own: configuration.dictionary, broker: broker)
+        case .group:
+            ConfigurationRules.validateGroup(own: configuration.dictionary, broker: broker)
+                ?? deadLetterProblem(with: configuration, on: resource, in: image)
         case .broker:
             ConfigurationRules.validateBroker(
                 image.layers(of: broker, with: configuration, on: resource))
         case .brokerLogger, .clientMetrics: nil
         }
+    }
+
+    /// A broker that does not know dead letters would archive records without writing them.
+    private func deadLetterProblem(
+        with configuration: ResourceConfiguration, on group: ConfigResource, in image: MetadataImage
+    ) -> String? {
+        let defaults = broker.groups.share
+        guard let topic = defaults.with(configuration).deadLetterTopic,
+            topic != defaults.with(image.configuration(of: group)).deadLetterTopic,
+            let id = image.brokerWithoutDeadLetters
+        else { return nil }
+        return "\(ShareGroupSettings.OwnSetting.deadLetterTopic.rawValue) cannot be set: broker "
+            + "\(id) does not support dead letters (share.version 2). Upgrade or unregister it"
     }
 
     func uncleanElections(in image: MetadataImage) -> (ResourceConfiguration) -> Bool {

@@ -174,11 +174,10 @@ extension ControllerSettings {
             defaultReplicationFactor: configuration.defaultReplicationFactor,
             minimumInSync: configuration.topicDefaults.minInSyncReplicas,
             topicDeletionEnabled: configuration.deleteTopicsEnabled,
-            internalReplicationFactors: [
-                configuration.offsetsTopic.name: configuration.offsetsTopic.replicationFactor,
-                configuration.transactionsTopic.name: configuration.transactionsTopic
-                    .replicationFactor,
-            ],
+            internalReplicationFactors: Dictionary(
+                uniqueKeysWithValues: configuration.coordinatorTopics.map {
+                    ($0.name, $0.replicationFactor)
+                }),
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
             initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all)

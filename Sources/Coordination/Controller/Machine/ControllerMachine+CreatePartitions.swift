@@ -46,8 +46,8 @@ extension ControllerMachine {
         if TopicName.isInternal(topic.name) {
             throw Refusal(
                 .invalidRequest,
-                "'\(topic.name)' is an internal topic: adding partitions would map groups "
-                    + "and transactional ids to the wrong ones.")
+                "'\(topic.name)' is an internal topic: adding partitions would map groups, "
+                    + "transactional ids and share partitions to the wrong ones.")
         }
         let existing = topic.partitions.count
         let added = Int(request.count) - existing

@@ -27,15 +27,24 @@ struct TopicCreation: Sendable {
                 own.topics.append(topic.creation(brokers: live))
                 continue
             }
-            var topic = CreateTopicsRequest.CreatableTopic()
-            topic.name = name
-            topic.numPartitions = -1
-            topic.replicationFactor = -1
-            ordinary.topics.append(topic)
+            ordinary.topics.append(Self.withDefaults(name))
         }
         send(own, for: nil) { [ordinary] failures in
             send(ordinary, for: client) { done(failures.merging($0) { first, _ in first }) }
         }
+    }
+
+    /// As above, for one ordinary topic that the broker itself needs.
+    func create(
+        _ name: String, settings: [(String, String)], done: @escaping @Sendable (Refusal?) -> Void
+    ) {
+        var topic = Self.withDefaults(name)
+        topic.configs = settings.messages { ($0.name, $0.value) = ($1.0, $1.1) }
+        send(.with { $0.topics = [topic] }, for: nil) { done($0[name]) }
+    }
+
+    private static func withDefaults(_ name: String) -> CreateTopicsRequest.CreatableTopic {
+        .with { ($0.name, $0.numPartitions, $0.replicationFactor) = (name, -1, -1) }
     }
 
     private func send(

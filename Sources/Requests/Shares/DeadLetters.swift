@@ -1,0 +1,171 @@
+internal import ApusCoordinatorShards
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPeers
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusReplication
+internal import ApusSettings
+internal import ApusWireProtocol
+internal import LogCore
+
+/// Consecutive records that a share group has given up on. Each gets a letter of its own.
+struct DeadLetter: Equatable, Sendable {
+    enum Cause: Sendable { case rejected, deliveryLimit }
+
+    var first: Offset
+    var last: Offset
+    var deliveryCount: Int16
+    var cause: Cause
+}
+
+/// Writes dead letters (KIP-1191) to the topic that a share group names, on this broker or another.
+///
+/// The letters of one call go out in order, one batch at a time, with acks -1. Batches are built on a
+/// background thread, because copies are read from the disk.
+struct DeadLetters: Sendable {
+    typealias Done = @Sendable (Refusal?) -> Void
+
+    /// How long another broker may wait for its replicas, in milliseconds.
+    private static let timeout: Int32 = 10_000
+    /// Those that name topics and take current batches.
+    private static let versions: ClosedRange<Int16> = 3...12
+
+    private let view: CurrentView
+    private let peers: PeerDirectory
+    private let creation: TopicCreation
+    private let world: World
+
+    init(_ coordinators: Coordinators, view: CurrentView, world: World) {
+        self.view = view
+        peers = coordinators.deadLetterPeers
+        creation = coordinators.topicCreation
+        self.world = world
+    }
+
+    /// Makes one attempt. From any thread that holds no lock.
+    ///
+    /// - Parameter done: called once, on any thread, maybe before this returns; with nil when all letters
+    ///   are committed. After a failure some of them may be written.
+    func write(
+        _ letters: [DeadLetter], of key: SharePartitionKey, settings: ShareGroupSettings,
+        _ done: @escaping Done
+    ) {
+        guard let topic = settings.deadLetterTopic else {
+            return done(Refusal(.invalidConfig, "the group has no dead-letter topic"))
+        }
+        if let problem = settings.problem(withDeadLetterTopic: topic) {
+            return done(Refusal(.invalidConfig, problem))
+        }
+        let start: @Sendable () -> Void = {
+            do throws(Refusal) {
+                let (batches, target) = try plan(letters, of: key, to: topic, settings)
+                send(batches, to: target, done)
+            } catch {
+                done(error)
+            }
+        }
+        guard settings.createsDeadLetterTopics, view.now.image.topic(named: topic) == nil else {
+            return start()
+        }
+        let own = [
+            (ShareGroupSettings.deadLetterSwitch, "true"), ("message.timestamp.type", "CreateTime"),
+            ("cleanup.policy", "delete"),
+        ]
+        creation.create(topic, settings: own) {
+            if let refusal = $0 { done(refusal) } else { start() }
+        }
+    }
+
+    private func plan(
+        _ letters: [DeadLetter], of key: SharePartitionKey, to name: String,
+        _ settings: ShareGroupSettings
+    ) throws(Refusal) -> (DeadLetterBatches, TopicPartition) {
+        let now = view.now
+        guard let topic = now.image.topic(named: name), topic.partitions.count > 0 else {
+            throw Refusal(.unknownTopicOrPartition, "the dead-letter topic \(name) does not exist")
+        }
+        guard now.image.acceptsDeadLetters(name) else {
+            throw Refusal(
+                .invalidConfig, "\(name) does not have \(ShareGroupSettings.deadLetterSwitch)=true")
+        }
+        let source = try now.topicName(key.topic)
+        let limits = TopicConfiguration(
+            overrides: now.image.configuration(of: ConfigResource(.topic, name)).dictionary,
+            broker: now.settings)
+        let batches = DeadLetterBatches(
+            letters, of: key, topic: source,
+            copiesFrom: settings.copiesDeadLetters
+                ? try now.partition(source, key.partition.rawValue) : nil,
+            limit: min(limits.maxMessageBytes, now.settings.maxRequestBytes / 2))
+        let index = key.partition.rawValue % Int32(topic.partitions.count)
+        return (batches, TopicPartition(topic: name, partition: PartitionIndex(index)))
+    }
+
+    private func send(
+        _ batches: DeadLetterBatches, to target: TopicPartition, _ done: @escaping Done
+    ) {
+        if batches.isEmpty { return done(nil) }
+        let isAccepted = world.background.submit(to: .requests) {
+            do throws(Refusal) {
+                let (batch, rest) = try batches.next(at: world.clock.wall())
+                produce(batch.bytes, to: target) { refusal in
+                    guard let refusal else { return send(rest, to: target, done) }
+                    // The leader may have another limit than this broker, or recompress the batch.
+                    guard [.messageTooLarge, .recordListTooLarge].contains(refusal.code),
+                        let smaller = batches.smaller(than: batch)
+                    else { return done(refusal) }
+                    send(smaller, to: target, done)
+                }
+            } catch {
+                done(error)
+            }
+        }
+        if !isAccepted { done(Refusal(.requestTimedOut, "the broker is too busy")) }
+    }
+
+    /// On a background thread.
+    private func produce(_ batch: Bytes, to target: TopicPartition, _ done: @escaping Done) {
+        let request = ProduceRequest.with { request in
+            (request.acks, request.timeoutMs) = (-1, Self.timeout)
+            request.transactionalId = nil
+            request.topicData = [target].messages { topic, target in
+                topic.name = target.topic
+                topic.partitionData = [
+                    .with { ($0.index, $0.records) = (target.partition.rawValue, .bytes(batch)) }
+                ]
+            }
+        }
+        let now = view.now
+        let leader = now.image.partition(target)?.leader ?? .none
+        if leader == now.settings.nodeID { return append(request, in: now, done) }
+        peers.loop.execute {
+            guard let link = peers.link(toLeader: leader) else {
+                return done(Refusal(.leaderNotAvailable, "\(target) has no leader"))
+            }
+            link.call(request, within: 2 * Int64(Self.timeout), in: Self.versions) { result in
+                switch result {
+                case .failure(let failure):
+                    done(Refusal(.networkException, "broker \(leader): \(failure)"))
+                case .success(let response):
+                    let part = response.responses.first?.partitionResponses.first
+                    let code =
+                        part.flatMap { ErrorCode(rawValue: $0.errorCode) } ?? .unknownServerError
+                    let reason = "\(target): \(part?.errorMessage ?? "\(code)")"
+                    done(code == .noError ? nil : Refusal(code, reason))
+                }
+            }
+        }
+    }
+
+    /// Takes the path of any produce request, so that the topic's settings apply.
+    private func append(_ request: ProduceRequest, in cluster: ClusterView, _ done: @escaping Done)
+    {
+        var append = ProduceAppend(request, version: Self.versions.upperBound, cluster: cluster)
+        var budget = ValidationBudget(
+            .background, contentLimit: cluster.settings.maxRequestBytes, pool: DecompressionPool())
+        _ = append.run(&budget, in: world)
+        guard let wait = append.waits.first else { return done(append.refused) }
+        wait.partition.whenAcknowledged(wait.appended, done)
+    }
+}
