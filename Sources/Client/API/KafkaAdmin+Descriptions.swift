@@ -64,13 +64,13 @@ extension KafkaAdmin {
         public let inSyncReplicas: [Int32]
     }
 
-    /// A consumer group at one moment.
+    /// A consumer group or a share group at one moment.
     public struct GroupInfo: Sendable, Hashable {
         /// Its id.
         public let id: String
         /// As Kafka names it, such as `Stable` or `Empty`.
         public let state: String
-        /// `classic`, or `consumer` for KIP-848.
+        /// `classic`, `consumer` for KIP-848, or `share` for a share group.
         public let groupProtocol: String
         /// The assignor in use. Empty while there is none.
         public let assignor: String
@@ -79,7 +79,7 @@ extension KafkaAdmin {
 
         init(_ group: GroupDescription) {
             (id, state, assignor) = (group.id, group.state, group.assignor)
-            groupProtocol = group.kind == .classic ? "classic" : "consumer"
+            groupProtocol = group.kind.rawValue
             members = group.members.map {
                 MemberInfo(
                     id: $0.id, instanceID: $0.instanceID, clientID: $0.clientID, host: $0.host,

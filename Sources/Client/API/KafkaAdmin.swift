@@ -85,9 +85,13 @@ public struct KafkaAdmin: Sendable {
 
     /// Changes these settings of a topic, all or none. nil restores a setting's default.
     public func alterSettings(ofTopic name: String, _ changes: [String: String?]) async throws {
+        try await alter(.topic(name), changes)
+    }
+
+    private func alter(_ owner: SettingOwner, _ changes: [String: String?]) async throws {
         try await changing {
             try await admin.alter(
-                .topic(name),
+                owner,
                 changes.sorted { $0.key < $1.key }.map { name, value in
                     value.map { .set(name: name, value: $0) } ?? .reset(name: name)
                 })
@@ -157,27 +161,78 @@ public struct KafkaAdmin: Sendable {
 
     /// Sets the offsets of a group that has no members. If this throws, some may have been set.
     public func setOffsets(of group: String, to offsets: [KafkaPartition: Int64]) async throws {
+        try await set(offsets) { try await admin.setOffsets(of: group, to: $0) }
+    }
+
+    private func set(
+        _ offsets: [KafkaPartition: Int64],
+        with store: ([TopicPartition: Offset]) async throws -> [TopicPartition: ClientError]
+    ) async throws {
         guard offsets.values.allSatisfy({ $0 >= 0 }) else {
             throw KafkaError(.invalidArgument, "an offset must not be negative")
         }
         try await changing {
-            let failures = try await admin.setOffsets(
-                of: group, to: Dictionary(offsets.map { ($0.base, Offset($1)) }) { $1 })
+            let failures = try await store(Dictionary(offsets.map { ($0.base, Offset($1)) }) { $1 })
             guard let first = failures.min(by: { $0.key < $1.key })?.value else { return }
             throw KafkaError(first, isOutcomeUnknown: failures.count < offsets.count ? true : nil)
         }
     }
 
-    /// How far a group's committed offsets are behind the ends of their partitions.
+    /// How far a group's committed offsets are behind the ends of their partitions. For a share
+    /// group, how many records it has not finished.
     public func lag(of group: String) async throws -> [KafkaPartition: Int64] {
-        let committed = try await committedOffsets(of: group)
+        var committed = try await committedOffsets(of: group)
+        var counted: [KafkaPartition: Int64] = [:]
+        if committed.isEmpty, try await isShareGroup(group) {
+            for (partition, start) in try await reading({ try await admin.shareOffsets(of: group) }) {
+                counted[KafkaPartition(partition)] = start.lag
+                if start.lag == nil { committed[KafkaPartition(partition)] = start.offset.rawValue }
+            }
+        }
         var lag = try await reading {
             try await offsets(of: committed.keys.map(\.base), at: .latest)
         }
         for (partition, end) in lag {
             lag[partition] = max(end, 0) - min(max(committed[partition] ?? 0, 0), max(end, 0))
         }
-        return lag
+        return lag.merging(counted) { $1 }
+    }
+
+    // MARK: Share groups
+
+    /// The offset of the first record that a share group has not finished, in each partition in which
+    /// it has started.
+    public func startOffsets(ofShareGroup group: String) async throws -> [KafkaPartition: Int64] {
+        let all = try await reading { try await admin.shareOffsets(of: group) }
+        return Dictionary(all.map { (KafkaPartition($0), $1.offset.rawValue) }) { $1 }
+    }
+
+    /// Makes a share group that has no members start at these offsets, with new delivery counts.
+    /// Creates the group if it does not exist. If this throws, some may have been set.
+    public func setStartOffsets(ofShareGroup group: String, to offsets: [KafkaPartition: Int64])
+        async throws
+    {
+        try await set(offsets) { try await admin.setShareOffsets(of: group, to: $0) }
+    }
+
+    /// Makes a share group that has no members forget a topic. It then starts there as a new group
+    /// does.
+    public func deleteStartOffsets(ofShareGroup group: String, topic: String) async throws {
+        try await changing { try await admin.deleteShareOffsets(of: group, topic: topic) }
+    }
+
+    /// Changes these settings of a group, such as `share.auto.offset.reset`, all or none. nil restores
+    /// a setting's default. The group need not exist yet.
+    public func alterSettings(ofGroup id: String, _ changes: [String: String?]) async throws {
+        try await alter(.group(id), changes)
+    }
+
+    private func isShareGroup(_ id: String) async throws -> Bool {
+        do { return try await describeGroup(id).groupProtocol == "share" } catch let error
+            as KafkaError where error.kind == .notFound
+        {
+            return false
+        }
     }
 
     // MARK: Errors

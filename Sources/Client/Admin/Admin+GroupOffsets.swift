@@ -24,6 +24,13 @@ extension Admin {
         }
     }
 
+    /// The committed offsets of a consumer group, or the start offsets of a share group.
+    package func offsets(
+        ofGroup group: String, _ kind: GroupDescription.Kind?
+    ) async throws -> [TopicPartition: CommittedOffset] {
+        try await kind == .share ? shareOffsets(of: group) : committedOffsets(of: group)
+    }
+
     /// Stores offsets for a group without members.
     ///
     /// - Returns: why it was not done, for the partitions where it was not.
@@ -54,7 +61,7 @@ extension Admin {
         }
     }
 
-    private func askCoordinator<Answer: Sendable>(
+    func askCoordinator<Answer: Sendable>(
         of group: String,
         _ ask: @escaping @Sendable (BrokerConnection, MonotonicTime) async throws -> Answer
     ) async throws -> Answer {
@@ -71,7 +78,7 @@ extension Admin {
     }
 
     /// Refusals by partition. One that concerns the group, or that time may mend, is thrown.
-    private static func failures(
+    static func failures(
         _ results: [(topic: String, partition: Int32, code: Int16)], of group: String
     ) throws -> [TopicPartition: ClientError] {
         var failures: [TopicPartition: ClientError] = [:]

@@ -17,7 +17,7 @@ extension Admin {
         return GroupListing(groups: groups.sorted { $0.id.exact < $1.id.exact }, failures: failures)
     }
 
-    /// State and members of groups, of either protocol. A group that does not exist is `missing`.
+    /// State and members of groups, of any protocol. A group that does not exist is `missing`.
     package func describe(groups: [String]) async throws -> [ExactString: Outcome<GroupDescription>]
     {
         let deadline = deadline
@@ -34,13 +34,21 @@ extension Admin {
                 }
             }
             // What is not of the new protocol is not known there.
-            let others = share.keys.filter { described[$0]?.isOfOldProtocol ?? true }
+            let others = share.keys.filter { described[$0]?.isUnknownHere ?? true }
             if others.isEmpty { return described }
             var request = DescribeGroupsRequest()
             request.groups = others.map(\.text)
             let response = try await connection.call(request, by: deadline)
             for group in response.groups {
                 described[group.groupId] = GroupDescription.outcome(group, coordinator)
+            }
+            let missing = others.filter { described[$0]?.isUnknownHere == true }
+            if missing.isEmpty || !connection.knows(.shareGroupDescribe) { return described }
+            var shared = ShareGroupDescribeRequest()
+            shared.groupIds = missing.map(\.text)
+            for group in try await connection.call(shared, by: deadline).groups {
+                let outcome = GroupDescription.outcome(group, coordinator)
+                if !outcome.isUnknownHere { described[group.groupId] = outcome }
             }
             return described
         }
@@ -64,8 +72,8 @@ extension Admin {
 }
 
 extension Result where Failure == ClientError {
-    /// The group is not one of the new protocol, or the broker has that switched off.
-    fileprivate var isOfOldProtocol: Bool {
+    /// The group is not of the protocol that was asked about, or the broker has that switched off.
+    fileprivate var isUnknownHere: Bool {
         switch self {
         case .failure(.missing): true
         case .failure(let error): error.isRefusal(.unsupportedVersion)
@@ -100,6 +108,26 @@ extension GroupDescription {
                 id: group.groupId, kind: .consumer, state: group.groupState,
                 assignor: group.assignorName, epoch: group.groupEpoch, coordinator: coordinator,
                 members: group.members.map(GroupMember.init).sorted { $0.id.exact < $1.id.exact }))
+    }
+
+    fileprivate static func outcome(
+        _ group: ShareGroupDescribeResponse.DescribedGroup, _ coordinator: BrokerID
+    ) -> Outcome {
+        let members = group.members.map { member in
+            GroupMember(
+                id: member.memberId, instanceID: nil, clientID: member.clientId,
+                host: member.clientHost,
+                assignment: member.assignment.topicPartitions.flatMap { topic in
+                    topic.partitions.map { TopicPartition(topic.topicName, $0) }
+                }.sorted())
+        }
+        let error = ClientError(group: group.groupId, group.errorCode, reason: group.errorMessage)
+        return error.map { .failure($0) }
+            ?? .success(
+                GroupDescription(
+                    id: group.groupId, kind: .share, state: group.groupState,
+                    assignor: group.assignorName, epoch: group.groupEpoch, coordinator: coordinator,
+                    members: members.sorted { $0.id.exact < $1.id.exact }))
     }
 
     fileprivate static func outcome(

@@ -11,6 +11,8 @@ package struct ListedGroup: Sendable {
     /// What its members speak: "consumer" for consumers, empty for a group of stored offsets only.
     package let protocolType: String
     package let coordinator: BrokerID
+
+    package var isShareGroup: Bool { type?.lowercased() == "share" }
 }
 
 /// What there is of groups, and which brokers could not be asked.
@@ -22,7 +24,8 @@ package struct GroupListing: Sendable {
 
 /// A group with its members.
 package struct GroupDescription: Sendable {
-    package enum Kind: Sendable { case classic, consumer }
+    /// By Kafka's names.
+    package enum Kind: String, Sendable { case classic, consumer, share }
 
     package let id: String
     package let kind: Kind
@@ -30,7 +33,7 @@ package struct GroupDescription: Sendable {
     /// The rule by which partitions are given to members: the classic group's protocol, the new
     /// one's assignor. Empty while there is none.
     package let assignor: String
-    /// Of the new protocol (KIP-848).
+    /// nil for a classic group.
     package let epoch: Int32?
     package let coordinator: BrokerID
     /// In the order of their ids.
@@ -49,13 +52,16 @@ package struct GroupMember: Sendable {
 
 /// How far a group has read a partition.
 package struct CommittedOffset: Sendable, Equatable {
-    /// That of the next record to read.
+    /// That of the next record to read. In a share group, of the first that is not finished.
     package let offset: Offset
     /// What the consumer wrote beside it.
     package let metadata: String
+    /// How many records a share group has not finished, if its coordinator says so (KIP-1226).
+    package let lag: Int64?
 
-    package init(offset: Offset, metadata: String = "") {
+    package init(offset: Offset, metadata: String = "", lag: Int64? = nil) {
         self.offset = offset
         self.metadata = metadata
+        self.lag = lag
     }
 }

@@ -94,6 +94,11 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Whether the broker lacks the API, or has its feature switched off.
+    var isUnsupported: Bool {
+        if case .unsupported = self { true } else { isRefusal(.unsupportedVersion) }
+    }
+
     var isFailedLogin: Bool { if case .loginFailed = self { true } else { false } }
 
     /// Whether a topic could not be made because there is one of that name.

@@ -255,7 +255,9 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         defer { endIfRetired() }
         if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
         // A fetch waits for records on purpose.
-        if request.apiKey != .fetch { latency?.record(since: request.sentAt) }
+        if request.apiKey != .fetch, request.apiKey != .shareFetch {
+            latency?.record(since: request.sentAt)
+        }
         var reader = ByteReader(frame)
         do throws(DecodeError) {
             _ = try ResponseHeader(

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import ApusWireProtocol
 internal import Synchronization
 
 /// Runs a `ConsumerMachine` against a cluster: a task for each request and each hook, and one for the
@@ -27,20 +26,19 @@ final class ConsumerDriver: Sendable {
     private let hooks: ConsumerHooks
     private let tasks: TaskSet
     private let closed = Promise<Void>()
-    /// Its identity names the connection for joins. The driver's own names those for fetches.
-    private let meters: ConsumerMeters
+    private let requests: ConsumerRequests
 
     init(_ machine: ConsumerMachine, hooks: ConsumerHooks, _ cluster: Cluster) {
         (self.cluster, self.hooks, settings) = (cluster, hooks, machine.settings)
         state = Mutex(State(machine: machine))
-        meters = ConsumerMeters(cluster.meters)
+        requests = ConsumerRequests(cluster)
         tasks = TaskSet(on: cluster.executor)
     }
 
     func start() {
         cluster.meters.setGauges(of: ObjectIdentifier(self)) { [self] in
             state.withLock { state in
-                meters.countRecords(&state.handedOut)
+                requests.meters.countRecords(&state.handedOut)
                 return ConsumerMeters.gauges(of: state.machine)
             }
         }
@@ -56,8 +54,7 @@ final class ConsumerDriver: Sendable {
             _ = try? await cluster.timers.wait(for: closed, until: deadline)
             step { state, _ in state.machine.abort() }
             await tasks.close()
-            await cluster.hangUp(of: ObjectIdentifier(self))
-            await cluster.hangUp(of: ObjectIdentifier(meters))
+            await requests.hangUp()
         }.value
         cluster.meters.setGauges(of: ObjectIdentifier(self), nil)
         return state.withLock { $0.closingFailure }
@@ -90,7 +87,7 @@ final class ConsumerDriver: Sendable {
             where !state.machine.isRunning {
                 state.closingFailure = failure
             }
-            meters.countRecords(&state.handedOut)
+            requests.meters.countRecords(&state.handedOut)
             defer { state.machine.effects = [] }
             return state.machine.effects
         }
@@ -121,20 +118,8 @@ final class ConsumerDriver: Sendable {
             tasks.start { [self] in handle(.metadata(await cluster.refresh(names))) }
         case .findCoordinator:
             let group = state.withLock { $0.machine.group?.id ?? "" }
-            tasks.start { [self] in
-                let result = await Self.attempt {
-                    let found = try await cluster.coordinators(of: [group], by: cluster.deadline)
-                    return try (found[group] ?? .failure(.omitted("group \"\(group)\""))).get()
-                }
-                handle(.coordinator(result))
-            }
-        case .call(let call):
-            tasks.start { [self] in
-                let start = cluster.clock.monotonic()
-                let outcome = await Self.attempt { try await send(call.request, call) }
-                if case .success(let response) = outcome { meters.count(response, since: start) }
-                handle(.response(call.purpose, outcome))
-            }
+            tasks.start { [self] in handle(await requests.findCoordinator(of: group)) }
+        case .call(let call): tasks.start { [self] in handle(await requests.send(call)) }
         case .runHook(let step, let partitions): runHook(step, partitions)
         case .commitEnded(let number, let failure):
             state.withLock { $0.commits.removeValue(forKey: number) }?.finish(.success(failure))
@@ -146,22 +131,6 @@ final class ConsumerDriver: Sendable {
             cluster.events.post(.dataLost, .error, loss.description)
             hooks.dataLost?(loss)
         }
-    }
-
-    private func send(
-        _ request: some RequestMessage, _ call: BrokerCall
-    ) async throws -> any ResponseMessage {
-        let purpose: Cluster.Purpose =
-            switch call.purpose {
-            case .partitions: .dedicated(ObjectIdentifier(self))
-            case .membership where call.patience > 0: .dedicated(ObjectIdentifier(meters))
-            default: .shared
-            }
-        let deadline = cluster.deadline
-        let connection = try await cluster.connection(to: call.broker, for: purpose, by: deadline)
-        return try await connection.call(
-            request, atMost: call.versionLimit, by: deadline.adding(milliseconds: call.patience),
-            patience: call.patience)
     }
 
     private func runHook(_ step: RebalanceStep, _ partitions: [TopicPartition]) {
@@ -181,16 +150,6 @@ final class ConsumerDriver: Sendable {
                 PartitionChange(partitions: partitions.map(KafkaPartition.init), consumer: consumer)
             )
             handle(.hookReturned)
-        }
-    }
-
-    private static func attempt<Value>(
-        _ work: () async throws -> Value
-    ) async -> Result<Value, ClientError> {
-        do { return .success(try await work()) } catch {
-            if error is CancellationError { return .failure(.closed) }
-            return .failure(
-                error as? ClientError ?? .connectionLost(address: "a broker", reason: "\(error)"))
         }
     }
 }

@@ -32,11 +32,17 @@ final class ConsumerMeters: Sendable {
                 response.responses.reduce(0) { sum, topic in
                     topic.partitions.reduce(sum) { $0 + ($1.records?.count ?? 0) }
                 })
+        case let response as ShareFetchResponse:
+            fetches.record()
+            fetchLatency.record(since: start)
+            for part in response.responses.lazy.flatMap(\.partitions) {
+                bytes.record(part.records?.count ?? 0)
+            }
         case is OffsetCommitResponse:
             registry.rate("commit").record()
             registry.average("commit-latency").record(since: start)
         case is JoinGroupResponse: registry.rate("join").record()
-        case is HeartbeatResponse, is ConsumerGroupHeartbeatResponse:
+        case is HeartbeatResponse, is ConsumerGroupHeartbeatResponse, is ShareGroupHeartbeatResponse:
             registry.rate("heartbeat").record()
         default: break
         }

@@ -36,6 +36,8 @@ public struct ConsumerRecord<Key, Value>: Sendable {
     public var isLogAppendTime: Bool { raw.batch.isLogAppendTime }
     /// The same each time that this record is delivered, so that duplicates can be dropped.
     public var id: RecordID { raw.id }
+    /// How often a share group has delivered it, this time included. 0 outside `Kafka.work`.
+    public var deliveryCount: Int { Int(raw.batch.deliveryCount) }
     /// What to commit once this record is done.
     public var nextOffset: GroupOffset { GroupOffset(raw.next) }
 

@@ -98,13 +98,18 @@ extension Kafka {
         of group: String, _ subscription: TopicSubscription, until end: ReadEnd,
         _ given: ConsumerSettings?
     ) throws -> ConsumerMachine {
+        ConsumerMachine(
+            group: group, memberID: try newMemberID(in: group, subscription), subscription,
+            until: end, try completed(given))
+    }
+
+    /// Checks the group's name and the subscription first.
+    func newMemberID(in group: String, _ subscription: TopicSubscription) throws -> String {
         guard (1...Int(Int16.max)).contains(group.utf8.count) else {
             throw KafkaError(.invalidArgument, "a group's name must have 1 to \(Int16.max) bytes")
         }
         try subscription.validate()
-        return ConsumerMachine(
-            group: group, memberID: UUID128.random(cluster.world.random).description, subscription,
-            until: end, try completed(given))
+        return UUID128.random(cluster.world.random).description
     }
 
     private func reader(
@@ -136,7 +141,7 @@ extension Kafka {
     }
 
     /// Checks the settings, and adds what they take from the client's.
-    private func completed(_ given: ConsumerSettings?) throws -> ConsumerSettings {
+    func completed(_ given: ConsumerSettings?) throws -> ConsumerSettings {
         if cluster.timers.isClosed { throw KafkaError(ClientError.closed) }
         var result = given ?? settings.consumer
         try result.validate()

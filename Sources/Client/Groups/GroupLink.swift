@@ -44,6 +44,11 @@ struct GroupLink: Sendable {
             : HeartbeatMembership(group: id, memberID: memberID, settings)
     }
 
+    /// For a protocol that has no other to fall back on.
+    init(_ id: String, _ membership: any Membership, _ settings: ConsumerSettings) {
+        (self.id, self.membership, self.settings, mayFallBack) = (id, membership, settings, false)
+    }
+
     var metadata: GroupMetadata? {
         membership.generation.map {
             GroupMetadata(
@@ -170,6 +175,8 @@ struct GroupLink: Sendable {
             failure = ClientError(group: id, response.errorCode)
         case .success(let response as ConsumerGroupHeartbeatResponse):
             failure = ClientError(group: id, response.errorCode)
+        case .success(let response as ShareGroupHeartbeatResponse):
+            failure = ClientError(group: id, response.errorCode)
         case .success: break
         case .failure(let error): failure = error
         }
@@ -194,7 +201,6 @@ struct GroupLink: Sendable {
 extension ClientError {
     /// Whether the cluster lacks KIP-848, or has a classic group that it cannot convert.
     fileprivate var rejectsHeartbeatProtocol: Bool {
-        if case .unsupported = self { return true }
-        return isRefusal(.unsupportedVersion) || isRefusal(.groupIdNotFound)
+        isUnsupported || isRefusal(.groupIdNotFound)
     }
 }

@@ -35,9 +35,10 @@ public struct RetryStep: Sendable, Hashable {
     }
 }
 
-/// Thrown by a handler for a record that no retry can help. It goes straight to the dead letters.
+/// Thrown by a handler for a record that no retry can help. It goes straight to the dead letters;
+/// in a share group it is rejected.
 public struct UnprocessableRecord: Error, Sendable, CustomStringConvertible {
-    /// The reason, which the dead letter carries in a header.
+    /// The reason, which a dead letter of `process` carries in a header.
     public let description: String
 
     /// Creates the error.

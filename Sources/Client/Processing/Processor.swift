@@ -38,15 +38,19 @@ final class Processor: Sendable {
         _ kafka: Kafka, _ plan: RetryPlan, concurrency: Int, order: ProcessingOrder,
         handler: @escaping @Sendable (RawRecord) async throws -> Void
     ) throws {
-        guard (1...1_000_000).contains(concurrency) else {
-            throw KafkaError(.invalidArgument, "concurrency must be from 1 to 1000000")
-        }
+        try Self.check(concurrency: concurrency)
         guard plan.targets.isEmpty || kafka.settings.producer.acks != .none else {
             throw KafkaError(.invalidSettings, "retry topics and dead letters need acks=1 or all")
         }
         (self.kafka, self.plan, self.order, self.handler) = (kafka, plan, order, handler)
         let limits = Schedule.Limits(concurrency: concurrency, window: max(16 * concurrency, 2000))
         state = Mutex(State(schedule: Schedule(limits)))
+    }
+
+    static func check(concurrency: Int) throws {
+        guard (1...1_000_000).contains(concurrency) else {
+            throw KafkaError(.invalidArgument, "concurrency must be from 1 to 1000000")
+        }
     }
 
     func run(_ given: ConsumerSettings) async throws {

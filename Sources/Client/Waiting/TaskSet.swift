@@ -34,6 +34,12 @@ final class TaskSet: Sendable {
         _ = state.withLock { $0.running.removeValue(forKey: number) }
     }
 
+    /// Waits until the tasks that run now have ended.
+    func wait() async {
+        let running = state.withLock { $0.running.sorted { $0.key < $1.key }.map(\.value) }
+        for task in running { await task.value }
+    }
+
     /// Cancels the tasks and waits until they have ended.
     func close() async {
         let running = state.withLock { state in

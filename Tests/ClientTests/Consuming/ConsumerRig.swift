@@ -73,6 +73,7 @@ final class ConsumerRig {
         switch effect {
         case .loadMetadata:
             metadataRequests += 1
+            let metadata = ClusterMetadata.topicT(topicID, leaders: leaders, epoch: leaderEpoch)
             machine.handle(.metadata(.success(metadata)), now: now)
         case .findCoordinator: machine.handle(.coordinator(.success(BrokerID(9))), now: now)
         case .call(let call): calls.append(call)
@@ -84,21 +85,6 @@ final class ConsumerRig {
         case .commitFailed: break
         case .dataLost(let loss): losses.append(loss)
         }
-    }
-
-    private var metadata: ClusterMetadata {
-        var topic = MetadataResponse.MetadataResponseTopic()
-        (topic.name, topic.topicId) = ("t", topicID)
-        if leaders.isEmpty { topic.errorCode = ErrorCode.unknownTopicOrPartition.rawValue }
-        topic.partitions = leaders.enumerated().map { index, leader in
-            var partition = MetadataResponse.MetadataResponsePartition()
-            partition.partitionIndex = Int32(index)
-            (partition.leaderId, partition.leaderEpoch) = (leader, leaderEpoch)
-            return partition
-        }
-        var response = MetadataResponse()
-        response.topics = [topic]
-        return ClusterMetadata(response)
     }
 
     /// Lets time pass. The machine is woken only when it has asked to be.
@@ -281,6 +267,24 @@ final class ConsumerRig {
         try rig.foundCommitted(0)
         try rig.fetched(.records(0..<3), .records(0..<3, of: 1))
         return rig
+    }
+}
+
+extension ClusterMetadata {
+    /// Without leaders, the topic does not exist.
+    static func topicT(_ topicID: TopicID, leaders: [Int32], epoch: Int32 = 0) -> Self {
+        var topic = MetadataResponse.MetadataResponseTopic()
+        (topic.name, topic.topicId) = ("t", topicID)
+        if leaders.isEmpty { topic.errorCode = ErrorCode.unknownTopicOrPartition.rawValue }
+        topic.partitions = leaders.enumerated().map { index, leader in
+            var partition = MetadataResponse.MetadataResponsePartition()
+            partition.partitionIndex = Int32(index)
+            (partition.leaderId, partition.leaderEpoch) = (leader, epoch)
+            return partition
+        }
+        var response = MetadataResponse()
+        response.topics = [topic]
+        return ClusterMetadata(response)
     }
 }
 

@@ -18,12 +18,21 @@ final class OpenBatch: Sendable {
     let epoch: LeaderEpoch
     let isLogAppendTime: Bool
     let records: Records
+    /// Of the records that a share group has lent. 0 for all others.
+    let deliveryCount: Int16
 
     init(_ source: FetchedRecords, _ header: RecordBatchHeader, _ records: Records) {
         (partition, topicID, lease) = (source.partition, source.topicID, source.lease)
         epoch = header.partitionLeaderEpoch
         isLogAppendTime = header.attributes.timestampType == .logAppendTime
         self.records = records
+        deliveryCount = 0
+    }
+
+    init(_ other: OpenBatch, deliveryCount: Int16) {
+        (partition, topicID, lease) = (other.partition, other.topicID, other.lease)
+        (epoch, isLogAppendTime, records) = (other.epoch, other.isLogAppendTime, other.records)
+        self.deliveryCount = deliveryCount
     }
 }
 
@@ -98,6 +107,9 @@ struct FetchedRecords: Sendable {
     private static func damage(_ partition: TopicPartition, _ error: BatchError) -> ClientError {
         .invalid("a record batch of partition \(partition) cannot be read: \(error)")
     }
+
+    /// After `next` has thrown: lets it go on with the following batch.
+    mutating func skipBatch() { (batch, cursor) = (nil, nil) }
 
     /// The next record, in the order of offsets; nil after the last. Control records and those of
     /// aborted transactions are skipped.
