@@ -28,12 +28,13 @@ extension ClusterSession {
         of group: String, _ description: GroupDescription?, starts: [TopicPartition: Offset?],
         ends: [TopicPartition: Offset?]
     ) async -> [String: Int64?] {
-        guard let committed = try? await admin.committedOffsets(of: group) else { return [:] }
+        let kind = description?.kind
+        guard let committed = try? await admin.offsets(ofGroup: group, kind) else { return [:] }
         let all =
             description.map { GroupProgress.partitions($0, committed) } ?? Array(committed.keys)
         return Dictionary(grouping: all, by: \.topic).mapValues { partitions in
             partitions.total {
-                Offset.count(from: committed[$0]?.offset ?? starts[$0] ?? nil, to: ends[$0] ?? nil)
+                GroupProgress.lag(kind, committed[$0], start: starts[$0] ?? nil, end: ends[$0] ?? nil)
             }
         }
     }

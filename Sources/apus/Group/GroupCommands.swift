@@ -1,4 +1,4 @@
-/// `apus group`: consumer groups of a cluster.
+/// `apus group`: consumer groups and share groups of a cluster.
 enum GroupCommands {
     static var family: CommandFamily {
         CommandFamily(

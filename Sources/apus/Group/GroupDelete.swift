@@ -55,7 +55,7 @@ struct GroupDelete: ClusterCommand {
     private func row(
         _ group: GroupDescription, _ session: ClusterSession, _ code: inout ExitCode
     ) async throws -> Row {
-        let offsets = try await session.admin.committedOffsets(of: group.id).count
+        let offsets = try await session.admin.offsets(ofGroup: group.id, group.kind).count
         var fate = Row.Fate.wouldBeDeleted
         if !group.members.isEmpty {
             code = code.combined(

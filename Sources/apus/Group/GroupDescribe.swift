@@ -8,6 +8,8 @@ struct GroupDescribe: ClusterCommand {
 
         Shows members, assignments, committed offsets, end offsets and lag. In a
         partition that is assigned and has no committed offset, every record is lag.
+        A share group's offset is its first unfinished record, and its lag is the
+        number of unfinished records.
 
           $ apus group describe billing
 
@@ -30,19 +32,26 @@ struct GroupDescribe: ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode {
         var code = ExitCode.success
         let names: [String]
+        var shareGroups: Set<ExactString> = []
         if let groups {
             names = groups
         } else {
             let listing = try await session.admin.listGroups()
             for failure in listing.failures { code = code.combined(with: session.say(failure)) }
             names = listing.groups.map(\.id)
+            shareGroups = listing.groups.filter(\.isShareGroup).map(\.id).exactSet
         }
         let described = try await session.admin.describe(groups: names)
         var found: [(group: GroupDescription, committed: [TopicPartition: CommittedOffset])] = []
         for name in names {
+            // A cluster still lists its share groups after they were switched off.
+            if case .failure(.missing)? = described[name], shareGroups.contains(name) {
+                session.note("share group \"\(name)\" is gone, or share groups are switched off")
+                continue
+            }
             guard let group = session.value(of: described[name], &code) else { continue }
             do {
-                found.append((group, try await session.admin.committedOffsets(of: name)))
+                found.append((group, try await session.admin.offsets(ofGroup: name, group.kind)))
             } catch {
                 code = code.combined(with: session.say(error))
             }
@@ -84,7 +93,7 @@ struct GroupDescribe: ClusterCommand {
     private func write(_ progress: GroupProgress, _ output: Output) {
         let group = progress.group
         let assignor = group.assignor.isEmpty ? "-" : group.assignor
-        let name = "group \(group.id)  state \(group.state)  type \(group.kind.name)"
+        let name = "group \(group.id)  state \(group.state)  type \(group.kind.rawValue)"
         output.write(name.printable)
         output.write("  assignor \(assignor.printable)  coordinator \(group.coordinator)")
         output.write("  members \(group.members.count)  lag \(progress.lag.text)\n")
@@ -96,7 +105,11 @@ struct GroupDescribe: ClusterCommand {
                 [
                     entry.partition.topic, "\(entry.partition.partition)",
                     entry.committed.text, entry.end.text, entry.lag.text,
-                ] + cells(entry.member))
+                ] + cells(entry.members.first))
+            for member in entry.members.dropFirst() {
+                let partition = [entry.partition.topic, "\(entry.partition.partition)"]
+                table.add(partition + ["", "", ""] + cells(member))
+            }
         }
         for member in progress.idle { table.add(["-", "-", "-", "-", "-"] + cells(member)) }
         if progress.entries.count > 1 {
@@ -133,7 +146,7 @@ struct GroupDescribe: ClusterCommand {
         var object = JSONObject(output)
         object.add("group", group.id)
         object.add("state", group.state)
-        object.add("type", group.kind.name)
+        object.add("type", group.kind.rawValue)
         object.add("assignor", group.assignor)
         object.add("epoch", group.epoch.map { Int64($0) })
         object.add("coordinator", Int64(group.coordinator.rawValue))
@@ -155,19 +168,12 @@ struct GroupDescribe: ClusterCommand {
             entry.add("end", part.end?.rawValue)
             entry.add("stable", stable[part.partition]?.rawValue)
             entry.add("lag", part.lag)
-            entry.add("member", part.member?.id)
+            entry.add("member", part.members.first?.id)
+            if group.kind == .share {
+                entry.add("members", each: part.members) { output.writeJSON($0.id) }
+            }
             entry.end(line: false)
         }
         object.end()
-    }
-}
-
-extension GroupDescription.Kind {
-    /// Kafka's name.
-    var name: String {
-        switch self {
-        case .classic: "classic"
-        case .consumer: "consumer"
-        }
     }
 }

@@ -6,15 +6,12 @@ struct GroupProgress {
     struct Entry {
         let partition: TopicPartition
         let committed: Offset?
-        /// The first offset of the partition; only needed without a committed offset.
-        let start: Offset?
         /// nil where the partition is gone, or its leader did not answer.
         let end: Offset?
-        /// Who reads it now.
-        let member: GroupMember?
-
-        /// Records not yet read: all of them without a committed offset. nil if it is not known.
-        var lag: Int64? { Offset.count(from: committed ?? start, to: end) }
+        /// Who reads it now: several members in a share group.
+        let members: [GroupMember]
+        /// nil if it is not known.
+        let lag: Int64?
     }
 
     let group: GroupDescription
@@ -38,16 +35,27 @@ struct GroupProgress {
     ) {
         self.gone = gone
         self.group = group
-        var readers: [TopicPartition: GroupMember] = [:]
+        var readers: [TopicPartition: [GroupMember]] = [:]
         for member in group.members {
-            for partition in member.assignment ?? [] { readers[partition] = member }
+            for partition in member.assignment ?? [] { readers[partition, default: []].append(member) }
         }
         entries = Self.partitions(group, committed).map { partition in
             Entry(
                 partition: partition, committed: committed[partition]?.offset,
-                start: starts[partition], end: ends[partition], member: readers[partition])
+                end: ends[partition], members: readers[partition] ?? [],
+                lag: Self.lag(
+                    group.kind, committed[partition], start: starts[partition], end: ends[partition]))
         }
         idle = group.members.filter { $0.assignment?.isEmpty ?? true }
+    }
+
+    /// The records that a group has yet to read in a partition. Without an offset that is all of them
+    /// for a consumer group, and not known for a share group, whose settings decide.
+    static func lag(
+        _ kind: GroupDescription.Kind?, _ committed: CommittedOffset?, start: Offset?, end: Offset?
+    ) -> Int64? {
+        committed?.lag
+            ?? Offset.count(from: committed?.offset ?? (kind == .share ? nil : start), to: end)
     }
 
     static func partitions(

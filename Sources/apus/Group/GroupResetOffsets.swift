@@ -18,6 +18,7 @@ struct GroupResetOffsets: ClusterCommand {
           --to-datetime T         the first record from T on: 2024-05-01T10:30:00Z, or
                                   milliseconds
           --by-duration D         the first record of the last 90s, 15m, 1h, 7d
+          --share                 a group that does not exist becomes a share group
           --execute               applies the change; the default is a dry run
 
           $ apus group reset-offsets billing --all-topics --by-duration 1h
@@ -27,7 +28,7 @@ struct GroupResetOffsets: ClusterCommand {
     static let options =
         ResetTarget.options + [
             Option("--topic", "TOPIC[:PARTITIONS]", repeats: true), Option("--all-topics"),
-            Option("--execute"), .groupOperand,
+            Option("--share"), Option("--execute"), .groupOperand,
         ]
 
     private let group: String
@@ -35,11 +36,13 @@ struct GroupResetOffsets: ClusterCommand {
     private let selections: [PartitionSelection]?
     private let target: ResetTarget
     private let executes: Bool
+    private let wantsShareGroup: Bool
 
     init(_ options: Options) throws(UsageError) {
         group = try options.operand("GROUP")
         target = try ResetTarget(options)
         executes = options.has("--execute")
+        wantsShareGroup = options.has("--share")
         var selections: [PartitionSelection] = []
         for text in options.texts("--topic") {
             guard let selection = PartitionSelection(text) else {
@@ -54,8 +57,9 @@ struct GroupResetOffsets: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        try await expectNoMembers(session.admin)
-        let committed = try await session.admin.committedOffsets(of: group)
+        let kind = try await kindOfEmptyGroup(session.admin)
+        var committed: [TopicPartition: CommittedOffset] = [:]
+        if kind != nil { committed = try await session.admin.offsets(ofGroup: group, kind) }
         let partitions = try await partitions(session, committed)
         if partitions.isEmpty {
             throw ClientError.invalid(
@@ -65,20 +69,25 @@ struct GroupResetOffsets: ClusterCommand {
         var code = plan.failures.reduce(ExitCode.success) { $0.combined(with: session.say($1)) }
         if plan.steps.contains(where: { $0.new == nil }) { code = code.combined(with: .failed) }
         var stored: Set<TopicPartition> = []
-        if executes, plan.failures.isEmpty { stored = try await store(plan, session, &code) }
+        if executes, plan.failures.isEmpty {
+            stored = try await store(plan, asShare: kind == .share || wantsShareGroup, session, &code)
+        }
         write(plan, stored: stored, session)
         return code
     }
 
     /// Returns the partitions whose offsets were stored.
     private func store(
-        _ plan: ResetPlan, _ session: ClusterSession, _ code: inout ExitCode
+        _ plan: ResetPlan, asShare: Bool, _ session: ClusterSession, _ code: inout ExitCode
     ) async throws -> Set<TopicPartition> {
         let offsets = Dictionary(
             plan.steps.compactMap { step in step.new.map { (step.partition, $0) } },
             uniquingKeysWith: { first, _ in first })
         if offsets.isEmpty { return [] }
-        let failures = try await session.admin.setOffsets(of: group, to: offsets)
+        let failures =
+            try await asShare
+            ? session.admin.setShareOffsets(of: group, to: offsets)
+            : session.admin.setOffsets(of: group, to: offsets)
         for (_, error) in failures.sorted(by: { $0.key < $1.key }) {
             code = code.combined(with: session.say(error))
         }
@@ -86,14 +95,20 @@ struct GroupResetOffsets: ClusterCommand {
     }
 
     /// Members would go on from where they are, and commit over what is stored here.
-    private func expectNoMembers(_ admin: Admin) async throws {
+    ///
+    /// - Returns: nil if the group does not exist.
+    private func kindOfEmptyGroup(_ admin: Admin) async throws -> GroupDescription.Kind? {
         switch try await admin.describe(groups: [group])[group] {
         case .success(let group)? where !group.members.isEmpty:
             throw ClientError.invalid(
                 "group \"\(group.id)\" has \(group.members.count.counted("member")) (state "
                     + "\(group.state)); stop its consumers, then try again")
+        case .success(let group)? where wantsShareGroup && group.kind != .share:
+            throw ClientError.invalid(
+                "group \"\(group.id)\" is a consumer group; leave out --share, or use another name")
+        case .success(let group)?: return group.kind
         // One that does not exist gets its first offsets.
-        case .success?, .failure(.missing)?, nil: return
+        case .failure(.missing)?, nil: return nil
         case .failure(let error)?: throw error
         }
     }

@@ -27,6 +27,8 @@ struct ConsumeCommand: ClusterCommand {
                                   printed. --from is for partitions without a committed
                                   offset, default earliest. SIGINT and SIGTERM let it
                                   leave; a second one ends it at once
+          --share-group NAME      takes records from a share group, and accepts what
+                                  was printed. Waits for more, as with --follow
           -K, --key-separator TEXT
                                   prints key, TEXT, value
           --null TEXT             stands for a null key or value; default NULL
@@ -51,7 +53,7 @@ struct ConsumeCommand: ClusterCommand {
         Option("--max", "N", or: ["-c", "--max-messages"]),
         Option("--exactly", "N"), Option("--follow"), Option("-e"), Option("--committed"),
         Option("--by-time"), Option("--grep", "TEXT"),
-        Option("--group", "NAME", or: ["-G"]), Option("--details"),
+        Option("--group", "NAME", or: ["-G"]), Option("--share-group", "NAME"), Option("--details"),
         Option("--format", "FORMAT", or: ["-f"]),
         Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
     ]
@@ -59,8 +61,10 @@ struct ConsumeCommand: ClusterCommand {
     /// Whether a whole command line would.
     static func joinsGroup(_ arguments: [String]) -> Bool {
         let (word, rest) = Habits.command(in: arguments[...])
-        return word == "consume"
-            && (try? Options(rest, known: ClusterOptions.known + options))?.has("--group") == true
+        guard word == "consume",
+            let given = try? Options(rest, known: ClusterOptions.known + options)
+        else { return false }
+        return given.has("--group") || given.has("--share-group")
     }
 
     /// Names and patterns.
@@ -78,9 +82,13 @@ struct ConsumeCommand: ClusterCommand {
     private let printer: RecordPrinter
     /// Reads as a member of a group.
     private var membership: GroupRead?
+    /// Reads as a member of a share group.
+    private var sharing: ShareRead?
 
     init(_ options: Options) throws(UsageError) {
         try options.refuse("--group", with: "--partition", "--by-time", "--grep", "--exactly")
+        try options.refuse(
+            "--share-group", with: "--group", "--partition", "--by-time", "--grep", "-e")
         try options.refuse("--follow", with: "--by-time", "-e")
         try options.refuse("--exactly", with: "--by-time", "-e", "--max", "--follow")
         try options.refuse("--from", with: "--from-beginning")
@@ -101,6 +109,10 @@ struct ConsumeCommand: ClusterCommand {
         mergesByTime = options.has("--by-time")
         sought = options.text("--grep").map { Bytes($0) }
         printer = try RecordPrinter(options)
+        if let group = options.text("--share-group") {
+            try Self.checkShareGroup(group, options)
+            sharing = ShareRead(group: group, limit: limit, needsLimit: needsLimit, printer: printer)
+        }
         guard let group = options.text("--group") else { return }
         if group.isEmpty { throw UsageError(reason: "--group: a name expected") }
         guard case .query(let query) = start else {
@@ -113,9 +125,23 @@ struct ConsumeCommand: ClusterCommand {
             readsCommitted: readsCommitted, printer: printer)
     }
 
+    private static func checkShareGroup(_ group: String, _ options: Options) throws(UsageError) {
+        if group.isEmpty { throw UsageError(reason: "--share-group: a name expected") }
+        for (option, setting) in [
+            ("--from", "share.auto.offset.reset=earliest"),
+            ("--from-beginning", "share.auto.offset.reset=earliest"),
+            ("--committed", "share.isolation.level=read_committed"),
+        ] where options.has(option) {
+            throw UsageError(
+                reason: "\(option): a share group has a setting for this; use apus config set "
+                    + "--group NAME \(setting)")
+        }
+    }
+
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let topics = try await matchingTopics(session.cluster)
         if let membership { return try await membership.run(topics.map(\.name), session) }
+        if let sharing { return try await sharing.run(topics.map(\.name), session) }
         return try await PartitionRead.with(
             topics.flatMap(selectedPartitions), from: start, follows: follows || needsLimit,
             readsCommitted: readsCommitted, session.admin
@@ -137,9 +163,7 @@ struct ConsumeCommand: ClusterCommand {
             // Whoever follows wants to see what there is.
             session.output.flush()
             if needsLimit, session.cluster.clock.monotonic() > session.deadline {
-                throw ClientError.invalid(
-                    "\(shown) of \(limit.text) records arrived in time; raise --timeout to wait longer"
-                )
+                throw ClientError.tooFew(shown, of: limit)
             }
         }
         return .success

@@ -1,7 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import Synchronization
 
 /// `apus consume --group`: reads topics as a member of a consumer group, and commits how far they
 /// have been printed.
@@ -16,20 +15,6 @@ struct GroupRead {
     let follows: Bool
     let readsCommitted: Bool
     let printer: RecordPrinter
-
-    /// Sentences from the hooks, for the loop to print.
-    private final class Notes: Sendable {
-        private let sentences = Mutex<[String]>([])
-
-        func add(_ sentence: String) { sentences.withLock { $0.append(sentence) } }
-
-        func take() -> [String] {
-            sentences.withLock { sentences in
-                defer { sentences = [] }
-                return sentences
-            }
-        }
-    }
 
     /// Joins, prints until it is enough or `stop` is made, and leaves.
     func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
@@ -78,10 +63,7 @@ struct GroupRead {
             let batch = try await records.nextBatchToPrint(limit: (limit ?? .max) - shown)
             for sentence in notes.take() { tell(sentence, session) }
             if let batch {
-                for record in batch {
-                    let (record, partition) = record.stored
-                    printer.write(record, of: partition, session.output)
-                }
+                printer.write(batch, session.output)
                 shown += batch.count
                 for partition in batch.nextOffsets.keys { committed[partition] = -1 }
             }

@@ -31,3 +31,20 @@ extension ConsumerRecords {
         try await nextBatch(within: .milliseconds(250), limit: Swift.min(limit, 1 << 16))
     }
 }
+
+extension RecordPrinter {
+    func write(_ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output) {
+        for record in batch {
+            let (record, partition) = record.stored
+            write(record, of: partition, output)
+        }
+    }
+}
+
+extension ClientError {
+    /// For `--exactly`.
+    static func tooFew(_ shown: Int, of limit: Int?) -> ClientError {
+        .invalid(
+            "\(shown) of \(limit.text) records arrived in time; raise --timeout to wait longer")
+    }
+}
