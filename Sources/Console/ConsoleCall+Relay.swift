@@ -35,6 +35,8 @@ extension ConsoleCall {
         case "ListGroups.5": try pass(ListGroupsRequest.self)
         case "DescribeGroups.5": try pass(DescribeGroupsRequest.self)
         case "ConsumerGroupDescribe.0": try pass(ConsumerGroupDescribeRequest.self)
+        case "ShareGroupDescribe.1": try pass(ShareGroupDescribeRequest.self)
+        case "DescribeShareGroupOffsets.1": try pass(DescribeShareGroupOffsetsRequest.self)
         case "DescribeConfigs.4": try pass(DescribeConfigsRequest.self)
         case "DescribeLogDirs.4": try pass(DescribeLogDirsRequest.self)
         case "DescribeQuorum.2": try pass(DescribeQuorumRequest.self)
@@ -47,6 +49,7 @@ extension ConsoleCall {
         case "CreatePartitions.2": try change(CreatePartitionsRequest.self)
         case "IncrementalAlterConfigs.1": try change(IncrementalAlterConfigsRequest.self)
         case "OffsetCommit.8": try change(OffsetCommitRequest.self)
+        case "AlterShareGroupOffsets.0": try change(AlterShareGroupOffsetsRequest.self)
         case "DeleteGroups.2": try change(DeleteGroupsRequest.self)
         default: throw HTTPRefusal.nothingHere
         }

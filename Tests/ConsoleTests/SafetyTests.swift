@@ -64,6 +64,7 @@ struct SafetyTests {
             "kafka/CreatePartitions.2": CreatePartitionsRequest().encoded(version: 2),
             "kafka/IncrementalAlterConfigs.1": IncrementalAlterConfigsRequest().encoded(version: 1),
             "kafka/OffsetCommit.8": OffsetCommitRequest().encoded(version: 8),
+            "kafka/AlterShareGroupOffsets.0": AlterShareGroupOffsetsRequest().encoded(version: 0),
             "kafka/DeleteGroups.2": DeleteGroupsRequest().encoded(version: 2),
             "produce": Bytes(#"{"topic":"t"}"#),
         ]

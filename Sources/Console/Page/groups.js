@@ -17,7 +17,10 @@ const partitionList = partitions =>
 function groupsView(view, { topic }) {
   /** @type {Record<string, (group: Group) => Content>} */
   const columns = {
-    Group: g => link(g.name, 'group', { name: g.name }),
+    Group: g => [
+      link(g.name, 'group', { name: g.name }),
+      isShare(g) && [' ', badge('share', 'note')],
+    ],
     State: groupState,
     'Topics.wide.key': g => [...new Set(g.progress.map(p => p.topic))].join(', '),
     'Lag.number': g => count(g.lag),
@@ -60,15 +63,20 @@ function groupView(view, { name }) {
         {
           Partition: idOf,
           'Waits at.number': p =>
-            p.offset === undefined ? badge('no commit', 'warn') : messageLink(p, p.offset),
+            p.offset === undefined
+              ? badge(isShare(group) ? 'not started' : 'no commit', 'warn')
+              : messageLink(p, p.offset),
           'End.number': p => p.end ?? '–',
           'Lag.number': p => count(p.lag),
-          'Member.code.member.wide': p => p.member?.instance ?? p.member?.id ?? '–',
+          'Member.code.member.wide': p =>
+            p.readers > 1 ? `${p.readers} members` : p.member?.instance ?? p.member?.id ?? '–',
         },
         'No committed offsets.',
       ),
-      committed.length < progress.length &&
-        note('Without a commit, every message of a partition counts as lag.'),
+      isShare(group)
+        ? note('A share group waits at its first unfinished message. Only unfinished ones are lag.')
+        : committed.length < progress.length &&
+          note('Without a commit, every message of a partition counts as lag.'),
       el('h2', 'Members'),
       table(
         members ?? [],

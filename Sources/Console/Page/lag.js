@@ -1,5 +1,8 @@
 // Groups: their members, their committed offsets and their lag.
 
+/** @param {Pick<Group, 'type'>} group */
+const isShare = group => group.type.toLowerCase() === 'share';
+
 /**
  * Adds to each group its members, and what is assigned to them.
  * @param {Group[]} groups
@@ -9,15 +12,15 @@ async function addMembers(groups, coordinator) {
   for (const group of groups) if (group.state === 'Empty') group.members = [];
   const active = groups.filter(group => !group.members);
   const byName = new Map(active.map(group => [group.name, group]));
-  const byAPI = Map.groupBy(active, group =>
-    group.type.toLowerCase() === 'consumer' ? 'ConsumerGroupDescribe' : 'DescribeGroups',
-  );
+  /** @type {Record<string, string>} */
+  const byType = { consumer: 'ConsumerGroupDescribe', share: 'ShareGroupDescribe' };
+  const byAPI = Map.groupBy(active, group => byType[group.type.toLowerCase()] ?? 'DescribeGroups');
   for (const [api, own] of byAPI) {
     const response = await kafka(api, { names: own.map(group => group.name) }, coordinator);
     for (const { name, error, protocol, members } of response.groups) {
       if (error) continue;
       for (const member of members) {
-        if (api === 'ConsumerGroupDescribe') member.assigned = expand(member.has.topics);
+        if (api !== 'DescribeGroups') member.assigned = expand(member.has.topics);
         else member.assigned = protocol === 'consumer' ? decodeAssignment(member.has) : [];
       }
       byName.get(name).members = members;
@@ -37,7 +40,10 @@ function progressOf(group) {
   const byID = new Map();
   for (const p of flatten(group.topics)) if (p.offset >= 0) byID.set(idOf(p), p);
   for (const member of group.members ?? []) {
-    for (const p of member.assigned) byID.set(idOf(p), { ...p, ...byID.get(idOf(p)), member });
+    for (const p of member.assigned) {
+      const known = byID.get(idOf(p));
+      byID.set(idOf(p), { ...p, ...known, member, readers: (known?.readers ?? 0) + 1 });
+    }
   }
   return [...byID.values()].sort((a, b) => compare(a.topic, b.topic) || a.index - b.index);
 }
@@ -54,7 +60,11 @@ async function loadGroups({ name, topic }) {
     const listed = all.filter(group => name == null || group.name === name);
     if (!listed.length) return [];
     /** @type {Group[]} */
-    const fetched = (await kafka('OffsetFetch', { groups: listed }, id)).groups;
+    const fetched = [];
+    for (const [shares, groups] of Map.groupBy(listed, isShare)) {
+      const api = shares ? 'DescribeShareGroupOffsets' : 'OffsetFetch';
+      for (const group of (await kafka(api, { groups }, id)).groups) fetched.push(group);
+    }
     const byName = new Map(fetched.map(group => [group.name, group]));
     await addMembers(listed, id);
     return listed.map(group => ({ ...group, ...byName.get(group.name), coordinator: id }));
@@ -69,8 +79,11 @@ async function loadGroups({ name, topic }) {
   const byID = new Map((await withBounds(topics)).map(p => [idOf(p), p]));
   for (const group of groups) {
     group.progress = group.progress.map(p => ({ ...byID.get(idOf(p)), ...p }));
-    // Without a committed offset, every message waits.
-    for (const p of group.progress) p.lag = distance(p.offset ?? p.start, p.end);
+    // Without a committed offset, every message waits. A share group's settings decide that.
+    for (const p of group.progress) {
+      const from = isShare(group) ? p.offset : p.offset ?? p.start;
+      p.lag = p.unfinished >= 0 ? p.unfinished : distance(from, p.end);
+    }
     const lags = group.progress.filter(p => !deleted.has(p.topic)).map(p => p.lag);
     if (!group.error && group.members && lags.length) group.lag = sum(lags);
     group.lags = samplesOf(`lag ${topic ?? ''} ${group.name}`).add(group.lag);

@@ -51,7 +51,7 @@ async function planMove(name, { to, topic }) {
  * The first Enter shows the plan. The second one commits exactly what was shown.
  * @param {Group} group
  */
-function moveOffsets({ name, topics, coordinator }) {
+function moveOffsets({ name, type, topics, coordinator }) {
   const preview = el('div'),
     verb = el('span', 'Preview');
   /** @type {Move[]} */
@@ -121,7 +121,8 @@ function moveOffsets({ name, topics, coordinator }) {
         note: '',
       }));
       const request = { group: name, generation: -1, member: '', topics: moved };
-      flatten((await kafka('OffsetCommit', request, coordinator)).topics).forEach(check);
+      const api = isShare({ type }) ? 'AlterShareGroupOffsets' : 'OffsetCommit';
+      flatten((await kafka(api, request, coordinator)).topics).forEach(check);
       return location.hash;
     },
   );

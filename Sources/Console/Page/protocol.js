@@ -7,6 +7,9 @@ const utf8 = new TextDecoder();
 const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
 /** @param {object} fields */
 const perPartition = fields => [{ name: text, partitions: [{ index: i32, ...fields }] }];
+/** @param {object} fields */
+const withID = fields =>
+  [{ name: text, idHigh: i64, idLow: i64, partitions: [{ index: i32, ...fields }] }];
 const outcome = { error: i16, message: text };
 const setting = { name: text, value: text, readOnly: i8, source: i8, sensitive: i8 };
 const assignment = { topics: [{ idHigh: i64, idLow: i64, name: text, partitions: [i32] }] };
@@ -36,6 +39,13 @@ const apis = {
     ...outcome, name: text, state: text, epoch: i32, targetEpoch: i32, assignor: text,
     members: [{ id: text, instance: text, rack: text, epoch: i32, client: text, host: text,
       wants: [text], pattern: text, has: assignment, target: assignment }], rights: i32 }] }],
+  ShareGroupDescribe: [1, { names: [text], rights: i8 }, { groups: [{
+    ...outcome, name: text, state: text, epoch: i32, targetEpoch: i32, assignor: text,
+    members: [{ id: text, rack: text, epoch: i32, client: text, host: text, wants: [text],
+      has: assignment }], rights: i32 }] }],
+  DescribeShareGroupOffsets: [1, { groups: [{ name: text, topics: [{}] }] }, { groups: [{
+    name: text, topics: withID({ offset: i64, epoch: i32, unfinished: i64, ...outcome }),
+    ...outcome }] }],
   DescribeConfigs: [4,
     { owners: [{ type: i8, name: text, keys: [text] }], synonyms: i8, meanings: i8 },
     { results: [{ ...outcome, type: i8, name: text, settings: [{ ...setting,
@@ -71,6 +81,8 @@ const apis = {
   OffsetCommit: [8, { group: text, generation: i32, member: text, instance: text,
     topics: perPartition({ offset: i64, epoch: i32, note: text }) },
     { topics: perPartition({ error: i16 }) }],
+  AlterShareGroupOffsets: [0, { group: text, topics: perPartition({ offset: i64 }) },
+    { ...outcome, topics: withID(outcome) }],
   DeleteGroups: [2, { names: [text] }, { results: [{ name: text, error: i16 }] }],
 };
 

@@ -51,6 +51,10 @@ interface Progress extends Partition {
   offset?: bigint;
   lag?: bigint;
   member?: Member;
+  /** How many members read it. */
+  readers?: number;
+  /** The lag of a share group as its coordinator counts it; negative if it is not known. */
+  unfinished?: bigint;
 }
 
 interface Group {
