@@ -32,11 +32,21 @@ func runService(_ kafka: Kafka, _ server: MailServer) async throws {
     }
 }
 
+/// The same service as a queue, for any number of processes on one partition.
+func runWorker(_ kafka: Kafka, _ server: MailServer) async throws {
+    try await kafka.admin.alterSettings(ofGroup: "mailers", ["share.auto.offset.reset": "earliest"])
+    try await kafka.work(on: mails, shareGroup: "mailers", concurrency: 16) { record in
+        if record.deliveryCount > 1 { try await Task.sleep(for: .seconds(1)) }
+        try await server.deliver(record.value, to: record.key)
+    }
+}
+
 try await withKafka(servers) { kafka in
     let logging = Task { [events = kafka.events] in
         for await event in events where event.level >= .error { print(event) }
     }
     defer { logging.cancel() }
+    if CommandLine.arguments.last == "worker" { return try await runWorker(kafka, MailServer()) }
 
     try await kafka.admin.createTopic("mails-dlt", partitions: 1)
     for address in ["ann@example.org", "nobody", "bob@example.org", "eve@example.org"] {

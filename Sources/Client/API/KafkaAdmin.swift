@@ -184,7 +184,8 @@ public struct KafkaAdmin: Sendable {
         var committed = try await committedOffsets(of: group)
         var counted: [KafkaPartition: Int64] = [:]
         if committed.isEmpty, try await isShareGroup(group) {
-            for (partition, start) in try await reading({ try await admin.shareOffsets(of: group) }) {
+            for (partition, start) in try await reading({ try await admin.shareOffsets(of: group) })
+            {
                 counted[KafkaPartition(partition)] = start.lag
                 if start.lag == nil { committed[KafkaPartition(partition)] = start.offset.rawValue }
             }

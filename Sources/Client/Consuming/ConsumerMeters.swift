@@ -42,7 +42,8 @@ final class ConsumerMeters: Sendable {
             registry.rate("commit").record()
             registry.average("commit-latency").record(since: start)
         case is JoinGroupResponse: registry.rate("join").record()
-        case is HeartbeatResponse, is ConsumerGroupHeartbeatResponse, is ShareGroupHeartbeatResponse:
+        case is HeartbeatResponse, is ConsumerGroupHeartbeatResponse,
+            is ShareGroupHeartbeatResponse:
             registry.rate("heartbeat").record()
         default: break
         }

@@ -54,7 +54,10 @@ struct AcquiredRecords {
     private mutating func readNext() {
         ahead = (nil, false)
         while true {
-            do throws(ClientError) { return ahead.record = try source?.next() } catch {
+            do throws(ClientError) {
+                ahead.record = try source?.next()
+                return
+            } catch {
                 (damage, ahead.followsDamage) = (error, true)
                 source?.skipBatch()
             }

@@ -21,7 +21,8 @@ struct Loan: Sendable {
 extension Loan.Key {
     init(_ record: RawRecord) {
         let batch = record.batch
-        partition = SharedPartition(topicID: batch.topicID, index: batch.partition.partition.rawValue)
+        partition = SharedPartition(
+            topicID: batch.topicID, index: batch.partition.partition.rawValue)
         offset = record.place.offset.rawValue
     }
 }
@@ -73,7 +74,9 @@ struct HeldRecords: Sendable {
     /// How many records to ask for now.
     var demand: Int {
         if waiting.bytes >= settings.readAheadBytes { return 0 }
-        let ahead = usualNanoseconds.map { Int64(concurrency) * Self.readAheadNanoseconds / max($0, 1) }
+        let ahead = usualNanoseconds.map {
+            Int64(concurrency) * Self.readAheadNanoseconds / max($0, 1)
+        }
         let wanted = concurrency + min(Int(ahead ?? 0), settings.maxPollRecords) - running.count
         return max(min(wanted, budget) - waiting.count, 0)
     }

@@ -92,8 +92,9 @@ extension ShareMachine {
         var failure: ClientError?
         for partition in flight.fetched.sorted() {
             let part = reply.fetched[partition]
-            if let part, let error = ClientError(
-                part.errorCode, "partition \(name(of: partition))", reason: part.errorMessage)
+            if let part,
+                let error = ClientError(
+                    part.errorCode, "partition \(name(of: partition))", reason: part.errorMessage)
             {
                 if !tolerates(error, of: partition, at: broker, now: now) { failure = error }
                 continue
@@ -209,7 +210,10 @@ extension ShareMachine {
                 partition: partition, offsets: $0.offsets, type: $0.type, expires: lock.expires)
         }
         session.scheduleRenewal(now: lock.since)
-        guard let damage = acquired.damage else { return session.quietUntil = nil }
+        guard let damage = acquired.damage else {
+            session.quietUntil = nil
+            return
+        }
         let message = "\(damage); its records are released"
         events.append(KafkaEvent(kind: .recordsUnreadable, level: .error, message: message))
     }

@@ -73,7 +73,8 @@ struct ShareSession: Sendable {
         var request = ShareFetchRequest()
         (request.groupId, request.memberId, request.shareSessionEpoch) = (group, memberID, epoch)
         // Acknowledgements and renewals wait for the response.
-        request.maxWaitMs = Int32(min(settings.fetchMaxWait.milliseconds, 500, lockMilliseconds / 6))
+        request.maxWaitMs = Int32(
+            min(settings.fetchMaxWait.milliseconds, 500, lockMilliseconds / 6))
         request.minBytes = Int32(clamping: settings.fetchMinBytes)
         request.maxBytes = Int32(clamping: settings.fetchMaxBytes)
         request.maxRecords = Int32(clamping: maxRecords)

@@ -56,7 +56,8 @@ struct BackupRun {
             session: session, directory: directory, isFull: isFull,
             copier: RecordCopier(previous, directory, transactionWait: transactionWait, session))
         try await run.forgetUnusableRecords()
-        run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster), note: session.note)
+        run.copier.backup.settings = try await ClusterSettings(
+            of: Admin(session.cluster), note: session.note)
         try await run.copyConsistently()
         run.copier.backup.id = .random(PosixRandom())
         try directory.commit(run.copier.backup, written: run.copier.writtenFiles)

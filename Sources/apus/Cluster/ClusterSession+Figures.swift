@@ -34,7 +34,8 @@ extension ClusterSession {
             description.map { GroupProgress.partitions($0, committed) } ?? Array(committed.keys)
         return Dictionary(grouping: all, by: \.topic).mapValues { partitions in
             partitions.total {
-                GroupProgress.lag(kind, committed[$0], start: starts[$0] ?? nil, end: ends[$0] ?? nil)
+                GroupProgress.lag(
+                    kind, committed[$0], start: starts[$0] ?? nil, end: ends[$0] ?? nil)
             }
         }
     }

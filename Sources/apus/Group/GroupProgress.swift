@@ -37,14 +37,17 @@ struct GroupProgress {
         self.group = group
         var readers: [TopicPartition: [GroupMember]] = [:]
         for member in group.members {
-            for partition in member.assignment ?? [] { readers[partition, default: []].append(member) }
+            for partition in member.assignment ?? [] {
+                readers[partition, default: []].append(member)
+            }
         }
         entries = Self.partitions(group, committed).map { partition in
             Entry(
                 partition: partition, committed: committed[partition]?.offset,
                 end: ends[partition], members: readers[partition] ?? [],
                 lag: Self.lag(
-                    group.kind, committed[partition], start: starts[partition], end: ends[partition]))
+                    group.kind, committed[partition], start: starts[partition], end: ends[partition]
+                ))
         }
         idle = group.members.filter { $0.assignment?.isEmpty ?? true }
     }

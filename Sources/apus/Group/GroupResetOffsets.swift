@@ -70,7 +70,8 @@ struct GroupResetOffsets: ClusterCommand {
         if plan.steps.contains(where: { $0.new == nil }) { code = code.combined(with: .failed) }
         var stored: Set<TopicPartition> = []
         if executes, plan.failures.isEmpty {
-            stored = try await store(plan, asShare: kind == .share || wantsShareGroup, session, &code)
+            stored = try await store(
+                plan, asShare: kind == .share || wantsShareGroup, session, &code)
         }
         write(plan, stored: stored, session)
         return code

@@ -111,7 +111,8 @@ struct ConsumeCommand: ClusterCommand {
         printer = try RecordPrinter(options)
         if let group = options.text("--share-group") {
             try Self.checkShareGroup(group, options)
-            sharing = ShareRead(group: group, limit: limit, needsLimit: needsLimit, printer: printer)
+            sharing = ShareRead(
+                group: group, limit: limit, needsLimit: needsLimit, printer: printer)
         }
         guard let group = options.text("--group") else { return }
         if group.isEmpty { throw UsageError(reason: "--group: a name expected") }

@@ -17,7 +17,8 @@ struct ShareMachineTests {
     @Test("it asks for as many records as it has handlers, and for no more while they are busy")
     func recordLimit() throws {
         let first = try #require(ShareRig().fetch)
-        #expect(first.maxRecords == 4 && first.shareAcquireMode == 1 && first.shareSessionEpoch == 0)
+        #expect(
+            first.maxRecords == 4 && first.shareAcquireMode == 1 && first.shareSessionEpoch == 0)
         let rig = try busy()
         rig.wait(2000)
         #expect(rig.calls.isEmpty)
@@ -115,7 +116,9 @@ struct ShareMachineTests {
     func lostSession(code: ErrorCode?) throws {
         let rig = try busy()
         try rig.finish([0: .accept])
-        if let code { try rig.respond(error: code) } else {
+        if let code {
+            try rig.respond(error: code)
+        } else {
             try rig.complete(.failure(.connectionLost(address: "a", reason: "reset")))
         }
         rig.wait(100)
@@ -196,7 +199,8 @@ struct ShareMachineTests {
 
     @Test("a cluster with share groups off gives an error that names the command")
     func switchedOff() throws {
-        let error = KafkaError(try #require(ShareRig(heartbeatError: .unsupportedVersion).machine.failure))
+        let error = KafkaError(
+            try #require(ShareRig(heartbeatError: .unsupportedVersion).machine.failure))
         #expect(error.kind == .unsupported)
         #expect(error.message.contains("apus feature upgrade share.version=1"))
     }
