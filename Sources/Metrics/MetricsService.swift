@@ -30,12 +30,12 @@ package struct MetricsService: Sendable {
     /// The broker answers requests from here on.
     package func serve(
         node: BrokerID, view: CurrentView, storage: Storage, quorum: QuorumDriver,
-        controller: ControllerDriver, coordinators: Coordinators
+        controller: ControllerDriver, coordinators: Coordinators, shares: ShareLeader
     ) {
         endpoint.serve(
             ScrapeSource(
                 node: node, meters: meters, storage: storage, controller: controller,
-                quorum: quorum, view: view, coordinators: coordinators,
+                quorum: quorum, view: view, coordinators: coordinators, shares: shares,
                 processStart: ProcessUsage.start(storage.world)))
     }
 

@@ -17,6 +17,7 @@ struct ScrapeSource: MetricsSource {
     let quorum: QuorumDriver
     let view: CurrentView
     let coordinators: Coordinators
+    let shares: ShareLeader
     let processStart: Int64?
 
     private var world: World { storage.world }
@@ -51,7 +52,7 @@ struct ScrapeSource: MetricsSource {
             logFamilies(partitions), topicFamilies(partitions, view.image), groupFamilies(groups),
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             producerFamilies(partitions, view.settings.transactions),
-            processFamilies(ProcessUsage(world.files)),
+            shareLeaderFamilies(), processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }
     }

@@ -6,7 +6,7 @@ package import ApusWireProtocol
 
 /// Who leads the partitions that a broker was asked for and does not lead (KIP-951): clients need not ask
 /// for metadata before they try again.
-private struct LeaderHints {
+struct LeaderHints {
     private let image: MetadataImage
     private var leaders: Set<BrokerID> = []
 
@@ -47,7 +47,7 @@ extension ErrorCode {
     ]
 }
 
-private protocol NamedLeader {
+protocol NamedLeader {
     init()
     var leaderId: Int32 { get set }
     var leaderEpoch: Int32 { get set }
@@ -55,7 +55,7 @@ private protocol NamedLeader {
 extension ProduceResponse.LeaderIdAndEpoch: NamedLeader {}
 extension FetchResponse.LeaderIdAndEpoch: NamedLeader {}
 
-private protocol NamedNode {
+protocol NamedNode {
     init()
     var nodeId: Int32 { get set }
     var host: String { get set }

@@ -12,8 +12,8 @@ package enum BrokerRoutes {
         _ configuration: BrokerConfiguration, view: CurrentView, controller: ControllerChannel,
         quorum: QuorumDriver, peers: QuorumPeers,
         coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
-        longPolls: LongPolls, damage: DamageWatch, moves: ReplicaMoves, meters: BrokerMeters?,
-        contentLimit: Int, rules: AnswerRules
+        longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves, meters: BrokerMeters?,
+        shares: ShareLeader, contentLimit: Int, rules: AnswerRules
     ) -> [RequestRouter] {
         let world = storage.world
         let leader = QuorumLeader(
@@ -22,7 +22,6 @@ package enum BrokerRoutes {
             controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch)
         let topicCreation = coordinators.topicCreation
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
-        let checks = ReadChecks(damage: damage, world: world)
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
         let clientRoutes = [
@@ -38,6 +37,8 @@ package enum BrokerRoutes {
                         maxBytes: configuration.fetchMaxBytes, checks: checks, suspect: suspect),
                     longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
                     checks: checks)),
+            Route(hot: ShareFetchHandler(shares: shares, longPolls: longPolls, maxBytes: configuration.fetchMaxBytes)),
+            Route(ShareAcknowledgeHandler(shares: shares)),
             Route(ListOffsetsHandler(view: view, background: world.background)),
             Route(
                 MetadataHandler(
@@ -91,7 +92,7 @@ package enum BrokerRoutes {
         return byLoop.map { meters in
             RequestRouter(
                 routes + [versions], announced: announced, log: world.log, rules: rules,
-                meters: meters)
+                meters: meters, connectionClosed: { shares.connectionClosed($0) })
         }
     }
 

@@ -126,14 +126,17 @@ package final class RequestRouter: ConnectionHandler, Sendable {
     private let log: any LogSink
     package let rules: AnswerRules
     private let meters: LoopMeters?
+    private let connectionClosed: (@Sendable (any Connection) -> Void)?
 
     /// - Parameters:
     ///   - log: hears of every connection's end, at level debug.
     ///   - meters: of the loop whose connections are given to this router.
+    ///   - connectionClosed: is called on the connection's loop.
     /// - Precondition: no two routes have one API key.
     init(
         _ routes: [Route], announced: [ApiVersionsResponse.ApiVersion], log: any LogSink,
-        rules: AnswerRules, meters: LoopMeters? = nil
+        rules: AnswerRules, meters: LoopMeters? = nil,
+        connectionClosed: (@Sendable (any Connection) -> Void)? = nil
     ) {
         var table = [Route?](repeating: nil, count: 128)
         for route in routes {
@@ -146,6 +149,7 @@ package final class RequestRouter: ConnectionHandler, Sendable {
         self.log = log
         self.rules = rules
         self.meters = meters
+        self.connectionClosed = connectionClosed
     }
 
     /// A router with the same handlers to which ACLs and quotas do not apply.
@@ -154,7 +158,8 @@ package final class RequestRouter: ConnectionHandler, Sendable {
             maximumMemory: rules.maximumMemory, maximumElements: rules.maximumElements,
             background: rules.background, peerLog: rules.peerLog)
         return RequestRouter(
-            routes.compactMap { $0 }, announced: announced, log: log, rules: rules, meters: meters)
+            routes.compactMap { $0 }, announced: announced, log: log, rules: rules, meters: meters,
+            connectionClosed: connectionClosed)
     }
 
     /// A new connection is given to this router.
@@ -242,6 +247,7 @@ package final class RequestRouter: ConnectionHandler, Sendable {
 
     package func closed(_ connection: any Connection, reason: String) {
         meters?.closed(connection)
+        connectionClosed?(connection)
         log(.debug, "connection \(connection.id) from \(connection.peer) closed: \(reason)")
     }
 

@@ -86,7 +86,7 @@ package final class Throttles: Sendable {
             bandwidth =
                 switch head.apiKey {
                 case .produce: quota(.producerByteRate)
-                case .fetch: quota(.consumerByteRate)
+                case .fetch, .shareFetch: quota(.consumerByteRate)
                 default: nil
                 }
         }
@@ -118,10 +118,13 @@ package final class Throttles: Sendable {
         }
 
         /// The same after this answer, in which the controller may have asked for a delay of its own.
-        func delay(after response: some ResponseMessage) -> Int32 {
+        func delay<Response: ResponseMessage>(after response: Response) -> Int32 {
             var bytes = 0
             for topic in (response as? FetchResponse)?.responses ?? [] {
                 for partition in topic.partitions { bytes += partition.records?.count ?? 0 }
+            }
+            if Response.apiKey == .shareFetch, let shared = response as? ShareFetchResponse {
+                bytes = shared.responses.flatMap(\.partitions).reduce(0) { $0 + ($1.records?.count ?? 0) }
             }
             return max(delay(fetched: bytes), min(response.throttleTimeMs, Throttles.longestDelay))
         }

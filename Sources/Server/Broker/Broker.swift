@@ -33,6 +33,7 @@ package final class Broker: Sendable {
     private let lagCheck: LagCheck?
     private let damage: DamageWatch
     let coordinators: Coordinators
+    private let shares: ShareLeader
     private let longPolls: LongPolls
     private let housekeeping: Housekeeping
     private let compaction: Compaction
@@ -114,6 +115,10 @@ package final class Broker: Sendable {
             configuration, view: partitions.view, network: peers, world: world,
             controller: member.channel, memory: memory, damage: damage)
         self.coordinators = coordinators
+        let checks = ReadChecks(damage: damage, world: world)
+        let shares = ShareLeader(
+            view: partitions.view, coordinators: coordinators, checks: checks, damage: damage, world: world)
+        self.shares = shares
         let compaction = Compaction(
             storage: storage, view: partitions.view, loop: network.loops[0],
             configuration: configuration.cleaner)
@@ -132,6 +137,7 @@ package final class Broker: Sendable {
             if succession.hasHappened(in: image) { return }
             publication.publish(image, changes)
             throttles.use(image.clientQuotas)
+            shares.metadataChanged()
         }
         storage.logUnclaimed(partitions.view.now.image, node: configuration.nodeID)
 
@@ -143,20 +149,13 @@ package final class Broker: Sendable {
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
-            damage: damage, moves: moves, meters: metrics?.meters,
+            damage: damage, checks: checks, moves: moves, meters: metrics?.meters, shares: shares,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
-            rules: AnswerRules(
-                maximumMemory: memory?.answer ?? .max,
-                maximumElements: memory?.elements ?? AnswerRules.elementLimit,
-                background: world.background,
-                access: member.security.accessGuard { [view = partitions.view] in view.now.image },
-                throttles: throttles,
-                abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
-                peerLog: RateLimitedLog(world.log)))
+            rules: Self.answerRules(memory, member.security, partitions.view, throttles, world))
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage,
             quorum: member.quorum, controller: member.controller,
-            coordinators: coordinators)
+            coordinators: coordinators, shares: shares)
         let makeHandler = Self.handlers(
             routers, configuration, member.security, partitions.view,
             metrics, world)
@@ -218,6 +217,7 @@ package final class Broker: Sendable {
         _ = network.wait { partitions.stop($0) }
         // Members that wait for a rebalance would hold up their connections.
         coordinators.stop()
+        shares.stop()
         longPolls.end()
         network.shutdown(drainMilliseconds: 2000)
         member.stop()
@@ -268,6 +268,18 @@ extension Broker {
             coordinators.stop()
             throw error
         }
+    }
+
+    private static func answerRules(
+        _ memory: MemoryShares?, _ security: NodeSecurity, _ view: CurrentView,
+        _ throttles: Throttles, _ world: World
+    ) -> AnswerRules {
+        AnswerRules(
+            maximumMemory: memory?.answer ?? .max,
+            maximumElements: memory?.elements ?? AnswerRules.elementLimit,
+            background: world.background, access: security.accessGuard { view.now.image },
+            throttles: throttles, abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
+            peerLog: RateLimitedLog(world.log))
     }
 
     private static func handlers(

@@ -1,0 +1,180 @@
+internal import ApusMetadata
+package import ApusPrimitives
+package import ApusWireProtocol
+
+/// Loading and writing the state, and dead letters.
+extension SharePartition {
+    /// How long fetches get a read's error before the state is read again.
+    private static let refusalMilliseconds: Int64 = 100
+    /// The most dead letters of one attempt.
+    private static let letterLimit: Int64 = 500
+
+    var hasUnwrittenChanges: Bool {
+        storedStart.rawValue < window.start || !unwrittenReplies.isEmpty
+            || window.runs.contains { $0.storage == .unwritten }
+    }
+
+    /// What the inputs since the last call ask for, in order.
+    package mutating func takeEffects(at now: MonotonicTime) -> [Effect] {
+        let mayWriteLetters = lettering.isDue(at: now)
+        if phase == .active, mayWriteLetters || settings.deadLetterTopic == nil { startLetters() }
+        if storing.isDue(at: now) { startStoring() }
+
+        var next = [storing.notBefore, lettering.notBefore].compactMap { $0 }.min()
+        for run in window.runs {
+            if let deadline = run.lock?.deadline { next = min(next ?? deadline, deadline) }
+        }
+        if let next, timer.map({ next < $0 }) ?? true {
+            timer = next
+            effects.append(.setTimer(next))
+        }
+        let offset = nextOffset
+        if offset != nil, offset != announcedOffset { effects.append(.wake) }
+        announcedOffset = offset
+        return exchange(&effects, with: [])
+    }
+
+    /// Fails every acknowledgement that waits, and forgets the state.
+    package mutating func unload(_ refusal: Refusal) {
+        respond(exchange(&writingReplies, with: []) + exchange(&unwrittenReplies, with: []), refusal)
+        (phase, window, storedStart) = (.unloaded, ShareWindow(start: .zero), .none)
+        (needsCheck, logStart) = (false, 0)
+        effects.append(.wake)
+    }
+
+    private mutating func startStoring() {
+        switch phase {
+        case .loading: effects.append(.read)
+        case .choosing: effects.append(.chooseStart(settings.offsetReset))
+        case .active where hasUnwrittenChanges: effects.append(.write(takeChange()))
+        case .active where needsCheck: effects.append(.read)
+        // Lending resumes only after a success, even if the failed write had nothing new.
+        case .active where storing.isFailing: effects.append(.write(takeChange()))
+        case .active, .unloaded, .refused: return
+        }
+        storing.isRunning = true
+    }
+
+    private mutating func respond(_ replies: [Reply], _ refusal: Refusal?) {
+        if !replies.isEmpty { effects.append(.respond(replies, refusal)) }
+    }
+
+    // MARK: Reading
+
+    package mutating func didRead(
+        _ result: Result<SharePartitionState, Refusal>, at now: MonotonicTime
+    ) {
+        switch result {
+        case .success(let stored):
+            storing.finish(failed: false, at: now)
+            needsCheck = false
+            if phase == .active {
+                let start = stored.startOffset
+                let isOurs = start >= storedStart && start.rawValue <= window.start
+                if isOurs, stored.stateEpoch == stateEpoch { return }
+                unload(Refusal(.notLeaderOrFollower, "the group's offsets have been reset"))
+            }
+            stateEpoch = stored.stateEpoch
+            guard stored.startOffset >= .zero else { return phase = .choosing }
+            window = ShareWindow(start: stored.startOffset, stored: stored.ranges)
+            (phase, storedStart) = (.active, stored.startOffset)
+        case .failure(let error):
+            let refusal = error.endingSharePartition
+            storing.finish(failed: refusal == nil, at: now)
+            guard let refusal else { return }
+            unload(refusal)
+            phase = .refused(refusal, until: now.adding(milliseconds: Self.refusalMilliseconds))
+        }
+    }
+
+    /// - Parameter offset: nil if the log cannot say yet.
+    package mutating func didChooseStart(_ offset: Offset?, at now: MonotonicTime) {
+        storing.finish(failed: offset == nil, at: now)
+        guard let offset, phase == .choosing else { return }
+        (phase, window) = (.active, ShareWindow(start: offset))
+    }
+
+    // MARK: Writing
+
+    private mutating func takeChange() -> SharePartitionState {
+        var ranges: [DeliveryRange] = []
+        window.update { run in
+            guard run.storage == .unwritten else { return }
+            run.storage = .writing
+            // Lent again since the change. The loan is not stored.
+            let isLent = run.state == .acquired
+            ranges.append(
+                DeliveryRange(
+                    first: Offset(run.first), last: Offset(run.last),
+                    state: isLent ? .available : run.state,
+                    deliveryCount: run.deliveryCount - (isLent ? 1 : 0)))
+        }
+        writingReplies = exchange(&unwrittenReplies, with: [])
+        writtenStart = Offset(window.start)
+        return SharePartitionState(
+            stateEpoch: stateEpoch, leaderEpoch: leaderEpoch, startOffset: writtenStart,
+            deliveryCompleteCount: window.finishedCount, ranges: ranges)
+    }
+
+    package mutating func didWrite(_ error: Refusal?, at now: MonotonicTime) {
+        if let refusal = error?.endingSharePartition {
+            storing.finish(failed: false, at: now)
+            return unload(refusal)
+        }
+        storing.finish(failed: error != nil, at: now)
+        window.update {
+            if $0.storage == .writing { $0.storage = error == nil ? .stored : .unwritten }
+        }
+        if error == nil { storedStart = writtenStart }
+        respond(
+            exchange(&writingReplies, with: []),
+            error.map { Refusal(.coordinatorNotAvailable, $0.message) })
+    }
+
+    // MARK: Dead letters
+
+    private mutating func startLetters() {
+        guard window.runs.contains(where: { $0.state == .archiving }) else { return }
+        guard settings.deadLetterTopic != nil else {
+            return window.update { if $0.state == .archiving { $0.settle(.archived) } }
+        }
+        var (letters, room) = ([Undeliverable](), Self.letterLimit)
+        for run in window.runs where run.state == .archiving && run.storage == .stored && room > 0 {
+            let count = min(run.count, room)
+            room -= count
+            letters.append(
+                Undeliverable(
+                    first: Offset(run.first), last: Offset(run.first + count - 1),
+                    deliveryCount: run.deliveryCount,
+                    wasRejected: run.wasRejected || run.deliveryCount < settings.deliveryLimit))
+        }
+        if letters.isEmpty { return }
+        lettering.isRunning = true
+        effects.append(.writeLetters(letters, settings))
+    }
+
+    /// - Parameter letters: those of the effect.
+    package mutating func didWriteLetters(
+        _ letters: [Undeliverable], failed: Bool, at now: MonotonicTime
+    ) {
+        lettering.finish(failed: failed, at: now)
+        if failed { return }
+        // The state may have been replaced meanwhile.
+        let spans = letters.filter { $0.last.rawValue < window.end }.map {
+            ShareWindow.Span(first: $0.first.rawValue, last: $0.last.rawValue, change: ())
+        }
+        window.update(spans) { run, _ in if run.state == .archiving { run.settle(.archived) } }
+    }
+}
+
+extension Refusal {
+    /// What clients are told if this error of the share coordinator is final; nil if a retry may succeed.
+    fileprivate var endingSharePartition: Refusal? {
+        switch code {
+        case .fencedLeaderEpoch, .fencedStateEpoch: Refusal(.notLeaderOrFollower, message)
+        case .invalidRequest, .unknownTopicOrPartition, .unknownTopicId, .groupIdNotFound:
+            Refusal(.unknownTopicOrPartition, message)
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,259 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusWireProtocol
+
+/// One share group's view of one partition, at that partition's leader in one leader epoch. Performs no I/O.
+///
+/// States: *unloaded*; *loading*; *choosing* its first start offset; *active*; *refused* by the share coordinator.
+/// Inputs: the mutating methods. Effects: `Effect`, which the driver collects with `takeEffects` after each input.
+///
+/// A change takes effect in memory at once and is never taken back. It is written afterwards, with all others
+/// since the last write, and again until a write succeeds. So the stored state is always an earlier form of this
+/// one, even if a write that timed out was committed. An acknowledgement succeeds only once it is stored.
+///
+/// Invariant: at most one read or write, and one batch of dead letters, is under way.
+package struct SharePartition: Sendable {
+    package typealias Reply = @Sendable (Refusal?) -> Void
+
+    package enum Effect: Sendable {
+        /// Read the stored state, and call `didRead`.
+        case read
+        /// Find the offset for `share.auto.offset.reset`, and call `didChooseStart`.
+        case chooseStart(ShareGroupSettings.OffsetReset)
+        /// Write the change, and call `didWrite`.
+        case write(SharePartitionState)
+        /// Write dead letters for the ranges, and call `didWriteLetters`.
+        case writeLetters([Undeliverable], ShareGroupSettings)
+        /// Call `timerFired` no later than this.
+        case setTimer(MonotonicTime)
+        /// A waiting fetch may now get records or an error.
+        case wake
+        case respond([Reply], Refusal?)
+    }
+
+    /// Records that are due for dead letters.
+    package struct Undeliverable: Equatable, Sendable {
+        package let first: Offset
+        package let last: Offset
+        package let deliveryCount: Int16
+        /// Otherwise they have reached the delivery limit.
+        package let wasRejected: Bool
+    }
+
+    /// Records, counted for metrics.
+    package struct Tally: Equatable, Sendable {
+        package var accepted = 0, released = 0, rejected = 0, renewed = 0, expired = 0
+
+        package init() {}
+    }
+
+    enum Phase: Equatable {
+        case unloaded, loading, choosing, active
+        case refused(Refusal, until: MonotonicTime)
+    }
+
+    /// Something that runs once at a time, and again after a delay if it fails.
+    struct Attempts: Sendable {
+        var isRunning = false
+        private(set) var notBefore: MonotonicTime?
+        private var backoff: Backoff
+        private(set) var isFailing = false
+
+        init(delays: ClosedRange<Int64>) { backoff = Backoff(delays) }
+
+        mutating func isDue(at now: MonotonicTime) -> Bool {
+            if let time = notBefore, time <= now { notBefore = nil }
+            return !isRunning && notBefore == nil
+        }
+
+        mutating func finish(failed: Bool, at now: MonotonicTime) {
+            (isRunning, isFailing) = (false, failed)
+            if failed { notBefore = now.adding(milliseconds: backoff.next()) } else { backoff.reset() }
+        }
+    }
+
+    package var settings: ShareGroupSettings
+    package var tally = Tally()
+    let leaderEpoch: LeaderEpoch
+    var phase = Phase.unloaded
+    var window = ShareWindow(start: .zero)
+    /// The log's start, as far as it is known.
+    var logStart: Int64 = 0
+    var stateEpoch: Int32 = 0
+    /// The highest start offset that is known to be stored, and the one that is being written.
+    var storedStart = Offset.none
+    var writtenStart = Offset.none
+    /// The stored state may have been replaced, so it is read again before anything is lent.
+    var needsCheck = false
+    /// They wait for the next write, and for the one under way.
+    var unwrittenReplies: [Reply] = []
+    var writingReplies: [Reply] = []
+    /// Of reading, choosing the start offset, and writing.
+    var storing = Attempts(delays: 50...1000)
+    var lettering = Attempts(delays: 100...10_000)
+    var timer: MonotonicTime?
+    /// `nextOffset` when the waiting fetches last had a reason to ask.
+    var announcedOffset: Offset?
+    var effects: [Effect] = []
+
+    package init(leaderEpoch: LeaderEpoch, settings: ShareGroupSettings) {
+        self.leaderEpoch = leaderEpoch
+        self.settings = settings
+    }
+
+    /// Where a fetch reads; nil while nothing can be lent. Nothing is lent before the first start offset is
+    /// stored, or while writes fail: the next leader would skip those records, or lend them all again.
+    package var nextOffset: Offset? {
+        guard phase == .active, storedStart != .none, !needsCheck, !storing.isFailing else {
+            return nil
+        }
+        return window.nextAvailable(settings).map { Offset($0) }
+    }
+
+    /// Whether nothing would be lost if the share partition were unloaded.
+    package var isIdle: Bool {
+        if storing.isRunning || lettering.isRunning { return false }
+        return phase != .active
+            || !hasUnwrittenChanges
+                && !window.runs.contains { $0.state == .acquired || $0.state == .archiving }
+    }
+
+    /// The records that wait for their dead letters.
+    package var archivingCount: Int {
+        window.runs.reduce(0) { $0 + ($1.state == .archiving ? Int($1.count) : 0) }
+    }
+
+    // MARK: Members
+
+    /// A session has added this partition. The group may have been empty meanwhile, and its offsets altered or
+    /// deleted, of which nobody tells the leader.
+    package mutating func sessionJoined() {
+        if phase == .active { needsCheck = true }
+    }
+
+    /// Starts loading if necessary. Throws what the share coordinator has just refused a read with.
+    package mutating func prepareFetch(at now: MonotonicTime) throws(Refusal) {
+        if case .refused(let refusal, let end) = phase {
+            if now < end { throw refusal }
+            phase = .unloaded
+        }
+        if phase == .unloaded { phase = .loading }
+    }
+
+    /// - Parameter batches: consecutive ones of the log, from the first that reaches `nextOffset`.
+    package mutating func acquire(
+        from batches: [BatchExtent], _ demand: ShareDemand, at now: MonotonicTime
+    ) -> ShareLoan {
+        guard let offset = nextOffset else { return ShareLoan() }
+        defer { announcedOffset = nextOffset }
+        return window.lend(
+            from: offset.rawValue, in: batches, demand, until: lockDeadline(now), settings)
+    }
+
+    /// Applies all of the acknowledgements, or throws and applies none. Unless it throws, `reply` is in a later
+    /// `respond`.
+    package mutating func acknowledge(
+        _ acknowledgements: Acknowledgements, by member: ExactString, at now: MonotonicTime,
+        reply: @escaping Reply
+    ) throws(Refusal) {
+        guard phase == .active else { throw Self.notLoaded }
+        let floor = max(window.start, logStart)
+        let spans = acknowledgements.spans.filter { $0.last >= floor }.map {
+            ShareWindow.Span(first: max($0.first, floor), last: $0.last, change: $0.change)
+        }
+        try check(spans, of: member)
+        let (settings, deadline) = (settings, lockDeadline(now))
+        var tally = tally
+        window.update(spans) { run, kind in
+            switch kind {
+            case .gap: run.settle(.archived)
+            case .accept:
+                run.settle(.acknowledged)
+                tally.accepted += Int(run.count)
+            case .release:
+                run.release(settings)
+                tally.released += Int(run.count)
+            case .reject:
+                run.giveUp(settings)
+                run.wasRejected = run.state == .archiving
+                tally.rejected += Int(run.count)
+            case .renew:
+                run.lock?.deadline = deadline
+                tally.renewed += Int(run.count)
+            }
+        }
+        self.tally = tally
+        // Success also promises that the skipped offsets never return, so their end must be stored too.
+        let skipsUnstored = acknowledgements.spans.contains {
+            $0.first < floor && $0.last >= storedStart.rawValue
+        }
+        if skipsUnstored || spans.contains(where: { $0.change != .renew }) {
+            unwrittenReplies.append(reply)
+        } else {
+            effects.append(.respond([reply], nil))
+        }
+    }
+
+    package static let notLoaded = Refusal(
+        .unknownTopicOrPartition, "this broker has not loaded the share partition")
+
+    private func check(
+        _ spans: [ShareWindow.Span<Acknowledgements.Kind>], of member: ExactString
+    ) throws(Refusal) {
+        guard let last = spans.last?.last else { return }
+        if last >= window.end {
+            throw Refusal(
+                window.runs.isEmpty ? .invalidRecordState : .invalidRequest,
+                "offset \(last) is not in flight")
+        }
+        if !settings.allowsRenewal, spans.contains(where: { $0.change == .renew }) {
+            throw Refusal(.invalidRecordState, "the group does not allow locks to be renewed")
+        }
+        guard zip(spans, spans.dropFirst()).allSatisfy({ $0.last < $1.first }),
+            window.isHeld(spans, by: member)
+        else { throw Refusal(.invalidRecordState, "a record is not acquired by this member") }
+    }
+
+    /// The member's session has ended. Its deliveries still count.
+    package mutating func release(_ member: ExactString) {
+        let settings = settings
+        window.update { if $0.lock?.member == member { $0.release(settings) } }
+    }
+
+    // MARK: Time and the log
+
+    package mutating func timerFired(at now: MonotonicTime) {
+        timer = nil
+        let settings = settings
+        var count = 0
+        window.update { run in
+            guard let lock = run.lock, lock.deadline <= now else { return }
+            run.release(settings)
+            count += Int(run.count)
+        }
+        tally.expired += count
+    }
+
+    /// Finishes the records below `offset`, except that dead letters which are due are still written.
+    package mutating func logStarts(at offset: Offset) {
+        guard phase == .active, offset.rawValue > max(window.start, logStart) else { return }
+        logStart = offset.rawValue
+        window.update([.init(first: window.start, last: logStart - 1, change: ())]) { run, _ in
+            if run.state == .available || run.state == .acquired { run.settle(.archived) }
+        }
+    }
+
+    private func lockDeadline(_ now: MonotonicTime) -> MonotonicTime {
+        now.adding(milliseconds: Int64(settings.lockDuration))
+    }
+}
+
+extension ShareWindow.Run {
+    fileprivate mutating func release(_ settings: ShareGroupSettings) {
+        if deliveryCount >= settings.deliveryLimit { giveUp(settings) } else { settle(.available) }
+    }
+
+    fileprivate mutating func giveUp(_ settings: ShareGroupSettings) {
+        settle(settings.deadLetterTopic == nil ? .archived : .archiving)
+    }
+}

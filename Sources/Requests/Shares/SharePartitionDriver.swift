@@ -1,0 +1,237 @@
+internal import ApusCoordinatorShards
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+internal import LogCore
+internal import Synchronization
+
+/// Runs a `SharePartition` for one leader epoch. Callable from any thread.
+///
+/// States: *loaded*; *ended*, for good, when the epoch is over, or when no session has the partition and the
+/// machine is idle. Each input takes the lock once. Effects are carried out after it is released, so a response
+/// or a write that completes at once can never deadlock.
+final class SharePartitionDriver: PartitionWaiter, Sendable {
+    private struct State {
+        var machine: SharePartition
+        /// The machine's settings are from this view.
+        var view: ClusterView
+        var sessionCount = 0
+    }
+
+    let key: SharePartitionKey
+    let partition: Partition
+    let epoch: LeaderEpoch
+    let context: ShareContext
+    let waiters = ShareWaiters()
+    private let state: Guarded<State>
+    /// Set under the lock.
+    private let isEnded = Atomic(false)
+    private let scope: Scope
+    private let alarm: LoopBound<Alarm>
+    private let didEnd: @Sendable (SharePartitionDriver) -> Void
+
+    private static let ended = Refusal(
+        .notLeaderOrFollower, "this broker no longer leads the share partition")
+
+    /// - Parameter loop: runs its timer.
+    init(
+        _ key: SharePartitionKey, of partition: Partition, in epoch: LeaderEpoch,
+        view: ClusterView, _ context: ShareContext, on loop: any EventLoop,
+        didEnd: @escaping @Sendable (SharePartitionDriver) -> Void
+    ) {
+        self.key = key
+        self.partition = partition
+        self.epoch = epoch
+        self.context = context
+        self.didEnd = didEnd
+        let machine = SharePartition(leaderEpoch: epoch, settings: view.shareSettings(of: key.group))
+        state = Guarded(State(machine: machine, view: view), rank: .registry)
+        let scope = Scope(on: loop)
+        self.scope = scope
+        alarm = LoopBound(Alarm(in: scope), on: loop)
+    }
+
+    var hasEnded: Bool { isEnded.load(ordering: .relaxed) }
+    var archivingCount: Int { state.withLock { $0.machine.archivingCount } }
+
+    /// Whether it is the driver for a request that found this partition and epoch, possibly in an old view.
+    func serves(_ other: Partition, in otherEpoch: LeaderEpoch) -> Bool {
+        !hasEnded && (epoch > otherEpoch || epoch == otherEpoch && partition === other)
+    }
+
+    // MARK: Inputs
+
+    /// Keeps it loaded for a session, until `detach`. Returns false if it has ended.
+    func attach() -> Bool {
+        state.withLock { state in
+            if hasEnded { return false }
+            if state.sessionCount == 0 { partition.park(self) }
+            state.sessionCount += 1
+            state.machine.sessionJoined()
+            return true
+        }
+    }
+
+    func detach() {
+        state.withLock { $0.sessionCount -= 1 }
+        advance()
+    }
+
+    /// `reply` is called once, on any thread.
+    ///
+    /// - Parameter loop: the caller's. The write starts late in its turn, with what others acknowledge until then.
+    func acknowledge(
+        _ acknowledgements: Acknowledgements, by member: ExactString, on loop: any EventLoop,
+        reply: @escaping SharePartition.Reply
+    ) {
+        do throws(Refusal) {
+            try state.withLock { (state) throws(Refusal) in
+                if hasEnded { throw Self.ended }
+                refreshSettings(&state)
+                try state.machine.acknowledge(
+                    acknowledgements, by: member, at: context.world.clock.monotonic(), reply: reply)
+            }
+        } catch {
+            return reply(error)
+        }
+        loop.execute { [self] in advance() }
+    }
+
+    /// The log has new records, or the partition has changed its leader.
+    func wake(at _: Int) { waiters.wakeNext() }
+
+    /// Gives the machine an input that cannot fail, or only the current settings and time.
+    func advance(_ input: (inout SharePartition, MonotonicTime) -> Void = { _, _ in }) {
+        // An ended share partition has no use for it.
+        try? step { (machine, now) throws(Refusal) in input(&machine, now) }
+    }
+
+    /// Gives the machine an input under the lock, and then carries out its effects.
+    func step<Value: Sendable>(
+        _ input: (inout SharePartition, MonotonicTime) throws(Refusal) -> Value
+    ) throws(Refusal) -> Value {
+        var (effects, tally, isLast) = ([SharePartition.Effect](), SharePartition.Tally(), false)
+        defer {
+            if tally != .init() { context.totals.withLock { [tally] in $0.add(tally) } }
+            for effect in effects { carryOut(effect) }
+            if isLast { cleanUp() }
+        }
+        return try state.withLock { (state) throws(Refusal) in
+            if hasEnded { throw Self.ended }
+            refreshSettings(&state)
+            let now = context.world.clock.monotonic()
+            defer {
+                effects = state.machine.takeEffects(at: now)
+                tally = exchange(&state.machine.tally, with: .init())
+                isLast = state.sessionCount == 0 && state.machine.isIdle
+                if isLast { isEnded.store(true, ordering: .relaxed) }
+            }
+            return try input(&state.machine, now)
+        }
+    }
+
+    /// Fails whoever waits. Records that are acquired return with the next leader.
+    func end(_ refusal: Refusal = ended) {
+        let effects = state.withLock { state -> [SharePartition.Effect]? in
+            if isEnded.exchange(true, ordering: .relaxed) { return nil }
+            state.machine.unload(refusal)
+            return state.machine.takeEffects(at: context.world.clock.monotonic())
+        }
+        guard let effects else { return }
+        for effect in effects { carryOut(effect) }
+        cleanUp()
+    }
+
+    private func refreshSettings(_ state: inout State) {
+        let view = context.view.now
+        if view === state.view { return }
+        (state.view, state.machine.settings) = (view, view.shareSettings(of: key.group))
+    }
+
+    private func cleanUp() {
+        partition.unpark(self)
+        didEnd(self)
+        waiters.wakeAll()
+        scope.execute { [scope] in scope.end() }
+    }
+
+    // MARK: Effects
+
+    private func carryOut(_ effect: SharePartition.Effect) {
+        switch effect {
+        case .read:
+            context.states.read(key, leaderEpoch: epoch) { [self] result in
+                advance { $0.didRead(result, at: $1) }
+            }
+        case .chooseStart(let reset): chooseStart(reset)
+        case .write(let change):
+            context.states.write(key, change) { [self] result in
+                var refusal: Refusal?
+                if case .failure(let error) = result {
+                    refusal = error
+                    context.totals.withLock { $0.failedStateWrites += 1 }
+                }
+                advance { $0.didWrite(refusal, at: $1) }
+            }
+        case .writeLetters(let ranges, let settings): writeLetters(ranges, settings)
+        case .setTimer(let time):
+            scope.execute { [self] in
+                alarm.value.set(noLaterThan: time) { [self] in advance { $0.timerFired(at: $1) } }
+            }
+        case .wake: waiters.wakeNext()
+        case .respond(let replies, let refusal): for reply in replies { reply(refusal) }
+        }
+    }
+
+    private func chooseStart(_ reset: ShareGroupSettings.OffsetReset) {
+        let choose: @Sendable () -> Void = { [self] in
+            let offset = try? startOffset(for: reset)
+            advance { $0.didChooseStart(offset, at: $1) }
+        }
+        // A search by time reads records.
+        guard case .byDuration = reset else { return choose() }
+        if !context.world.background.submit(to: .requests, choose) {
+            advance { $0.didChooseStart(nil, at: $1) }
+        }
+    }
+
+    private func startOffset(for reset: ShareGroupSettings.OffsetReset) throws(Refusal) -> Offset? {
+        let time: Int64 =
+            switch reset {
+            case .latest: -1
+            case .earliest: -2
+            case .byDuration(let age): max(context.world.clock.wall().rawValue - max(age, 0), 0)
+            }
+        let isolation: Isolation =
+            context.view.now.shareSettings(of: key.group).readsCommitted ? .committed : .uncommitted
+        // The end comes first, so that a record which is appended during the search is not skipped.
+        let end = time == -2 ? nil : try partition.listOffset(at: -1, isolation, in: epoch, for: BrokerID.none)
+        if time == -1 { return end?.offset }
+        return (try partition.listOffset(at: time, isolation, in: epoch, for: BrokerID.none) ?? end)?.offset
+    }
+
+    private func writeLetters(
+        _ ranges: [SharePartition.Undeliverable], _ settings: ShareGroupSettings
+    ) {
+        let letters = ranges.map {
+            DeadLetter(
+                first: $0.first, last: $0.last, deliveryCount: $0.deliveryCount,
+                cause: $0.wasRejected ? .rejected : .deliveryLimit)
+        }
+        let count = ranges.reduce(0) { $0 + Int($1.last.distance(from: $1.first)) + 1 }
+        context.deadLetters.write(letters, of: key, settings: settings) { [self] refusal in
+            context.totals.withLock {
+                if refusal == nil { $0.deadLetters += count } else { $0.failedDeadLetterWrites += 1 }
+            }
+            if let refusal {
+                context.world.log(
+                    .warn,
+                    "cannot write \(count) dead letters for \(partition.id) of share group "
+                        + "\(key.group.debugDescription), and will try again: \(refusal.message)")
+            }
+            advance { $0.didWriteLetters(ranges, failed: refusal != nil, at: $1) }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+import ApusPrimitives
+import ApusRecordFormat
+import ApusWireProtocol
+import Testing
+
+@Suite("ShareFetch and ShareAcknowledge, over the wire") struct ShareFetchTests {
+    private static let settings = [
+        "share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+    ]
+
+    /// A broker with topic "t", whose share partition starts at `start`.
+    private final class Queue {
+        let fixture: BrokerFixture
+        let admin: TestClient
+        let topic: TopicID
+
+        init(_ batches: [[String]] = [], start: Int64 = 0, _ more: [String] = []) throws {
+            fixture = try BrokerFixture(ShareFetchTests.settings + more)
+            admin = try fixture.connect()
+            try admin.createTopic("t")
+            topic = try ShareWorker.initialize("t", at: start, through: admin)
+            for values in batches { try produce(values) }
+        }
+
+        func produce(_ values: [String]) throws {
+            #expect(try admin.produce("t", batch(values)).errorCode == 0)
+        }
+
+        func worker(_ member: String) throws -> ShareWorker {
+            ShareWorker(member, try fixture.connect(), topic: topic)
+        }
+
+        func set(_ name: String, _ value: String) throws {
+            #expect(try admin.alter((32, "g"), [(name, value)]).code == .noError)
+        }
+
+        func storedStart() throws -> Int64 {
+            var request = ReadShareGroupStateSummaryRequest()
+            (request.groupId, request.topics) = ("g", [.init()])
+            (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
+            return try admin.call(request).results[0].partitions[0].startOffset
+        }
+    }
+
+    @Test("workers share a partition, and what they accepted survives a restart", arguments: [1, 2])
+    func sharing(version: Int16) throws {
+        let queue = try Queue([["a", "b"], ["c", "d"], ["e"]])
+        let (first, second) = (try queue.worker("1"), try queue.worker("2"))
+        (first.version, second.version) = (version, version)
+        let response = try first.fetch { $0.maxRecords = 1 }
+        #expect(response.acquired == ["0-1×1"] && response.acquisitionLockTimeoutMs == 30_000)
+        #expect(try response.onlyPartition?.records?.count == batch(["a", "b"]).count)
+        #expect(try second.fetch().acquired == ["2-4×1"])
+        #expect(try first.acknowledge(2...2) == .invalidRecordState)
+        #expect(try second.acknowledge(2...4) == .noError)
+
+        let again = try first.call(first.request(maxWaitMs: .max, acknowledging: 0...1, as: [1, 2]))
+        #expect(again.acquired == ["1-1×2"] && again.onlyPartition?.acknowledgeErrorCode == 0)
+        try queue.fixture.restart()
+        #expect(try queue.worker("3").fetch().acquired == ["1-1×2"])
+    }
+
+    @Test("version 2 limits records exactly and renews locks")
+    func secondVersion() throws {
+        let queue = try Queue([["a", "b", "c"]])
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch { ($0.maxRecords, $0.shareAcquireMode) = (2, 1) }.acquired == ["0-1×1"])
+        var renewal = worker.request(acknowledging: 0...1, as: [4])
+        renewal.isRenewAck = true
+        #expect(try worker.call(renewal).errorCode == ErrorCode.invalidRequest.rawValue)
+        (renewal.maxBytes, renewal.minBytes, renewal.maxRecords) = (0, 0, 0)
+        let data = try #require(try worker.call(renewal).onlyPartition)
+        #expect(data.acknowledgeErrorCode == 0 && data.records?.count == 0)
+        try queue.set("share.renew.acknowledge.enable", "false")
+        try eventually { try worker.acknowledge(0...0, as: [4]) == .invalidRecordState }
+    }
+
+    @Test("sessions have epochs and a limit, and closing one releases its records")
+    func sessions() throws {
+        let queue = try Queue([["a", "b"]], ["group.share.max.share.sessions=1", "group.share.max.size=1"])
+        let (first, second) = (try queue.worker("1"), try queue.worker("2"))
+        #expect(try first.acknowledge(0...0) == .invalidShareSessionEpoch)
+        #expect(try first.acknowledge(0...0, closing: true) == .shareSessionNotFound)
+        #expect(try first.fetch().acquired == ["0-1×1"])
+        first.epoch = 7
+        #expect(try first.acknowledge(0...0) == .invalidShareSessionEpoch)
+        let refused = try second.call(second.request(maxWaitMs: 1))
+        #expect(refused.errorCode == ErrorCode.shareSessionLimitReached.rawValue)
+        #expect(try first.acknowledge(0...0, closing: true) == .noError)
+        second.epoch = 0
+        #expect(try second.fetch().acquired == ["1-1×2"])
+    }
+
+    @Test("each waiting fetch gets its turn, at new records and at those of a closed connection")
+    func waiting() throws {
+        let queue = try Queue()
+        let workers = try (0..<3).map { try queue.worker("\($0)") }
+        for worker in workers { #expect(try worker.call(worker.request()).acquired == []) }
+        let correlations = try workers.map { worker in
+            var request = worker.request(maxWaitMs: .max)
+            (request.maxRecords, request.shareAcquireMode) = (1, 1)
+            return try worker.client.send(request, version: 2)
+        }
+        try queue.produce(["a", "b", "c"])
+        let acquired = try zip(workers, correlations).map {
+            try $0.client.receive(ShareFetchRequest.self, version: 2, correlation: $1).acquired[0]
+        }
+        #expect(acquired.sorted() == ["0-0×1", "1-1×1", "2-2×1"])
+        let receive = try queue.worker("3").park()
+        workers[0].client.reset()
+        #expect(try receive().acquired == [acquired[0].dropLast() + "2"])
+    }
+
+    @Test("a fetch that waits for MinBytes acquires nothing, and holds up no other")
+    func minBytes() throws {
+        let queue = try Queue()
+        let patient = try queue.worker("1")
+        var request = patient.request(maxWaitMs: .max)
+        request.minBytes = 1000
+        let correlation = try patient.client.send(request, version: 2)
+        let receive = try queue.worker("2").park()
+        try queue.produce(["a"])
+        #expect(try receive().acquired == ["0-0×1"])
+        try queue.produce([String(repeating: "x", count: 1000)])
+        let response = try patient.client.receive(ShareFetchRequest.self, version: 2, correlation: correlation)
+        #expect(response.acquired == ["1-1×1"])
+    }
+
+    @Test("the end of a member's old connection does not close its new session (KAFKA-19950)")
+    func oldConnection() throws {
+        let queue = try Queue([["a"], ["b"]])
+        let old = try queue.worker("1")
+        #expect(try old.fetch { $0.maxRecords = 1 }.acquired == ["0-0×1"])
+        // Its record returns when the broker has seen the connection end.
+        #expect(try ShareWorker("witness", old.client, topic: queue.topic).fetch().acquired == ["1-1×1"])
+        let new = try queue.worker("1")
+        #expect(try new.call(new.request()).errorCode == 0)
+        old.client.reset()
+        #expect(try new.fetch().acquired == ["1-1×2"])
+        #expect(try new.acknowledge(0...1) == .noError)
+    }
+
+    @Test("a response may lead straight to the same share partition again (KAFKA-20505)")
+    func noDeadlock() throws {
+        let queue = try Queue([["a"]])
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-0×1"])
+        for count in 2...5 {
+            let request = worker.request(maxWaitMs: .max, acknowledging: 0...0, as: [2])
+            #expect(try worker.call(request).acquired == ["0-0×\(count)"])
+        }
+        #expect(try worker.acknowledge(0...0, as: [2]) == .noError)
+        #expect(try queue.storedStart() == 1)
+    }
+
+    @Test("a topic that is deleted during a fetch gives the partition's error (KAFKA-20533)")
+    func deletedTopic() throws {
+        let queue = try Queue()
+        let receive = try queue.worker("1").park()
+        var request = DeleteTopicsRequest()
+        request.topics = [.init()]
+        request.topics[0].name = "t"
+        #expect(try queue.admin.call(request).responses[0].errorCode == 0)
+        let response = try receive()
+        let code = ErrorCode(rawValue: response.onlyPartition?.errorCode ?? 0)
+        #expect(response.errorCode == 0 && [.unknownTopicOrPartition, .unknownTopicId].contains(code))
+    }
+
+    @Test("the offset reset is stored at once, and altered offsets are not served from memory")
+    func offsets() throws {
+        let queue = try Queue([["a"], ["b"]], start: -1)
+        let worker = try queue.worker("1")
+        let receive = try worker.park()
+        try eventually { try queue.storedStart() == 2 }
+        try queue.produce(["c"])
+        #expect(try receive().acquired == ["2-2×1"])
+        _ = try ShareWorker.initialize("t", at: 1, stateEpoch: 2, through: queue.admin)
+        #expect(try queue.worker("2").fetch().acquired == ["1-2×1"])
+    }
+
+    @Test("the start offset follows the log's start")
+    func deletedRecords() throws {
+        let queue = try Queue([["a", "b", "c"]])
+        var request = DeleteRecordsRequest()
+        request.topics = [.init()]
+        (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
+        request.topics[0].partitions[0].offset = 2
+        #expect(try queue.admin.call(request).topics[0].partitions[0].errorCode == 0)
+        #expect(try queue.worker("1").fetch().acquired == ["2-2×1"])
+    }
+
+    @Test("read_committed skips aborted records, and markers leave no lag")
+    func committed() throws {
+        let queue = try Queue()
+        try queue.set("share.isolation.level", "read_committed")
+        let producer = TransactionalClient { _ in try queue.fixture.connect() }
+        #expect(try producer.begin() == 0)
+        for commits in [false, true] {
+            #expect(try producer.send(["a", "b"], to: "t") == 0)
+            #expect(try producer.end(commit: commits) == 0)
+        }
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["3-4×1"])
+        #expect(try worker.acknowledge(3...4) == .noError)
+        try eventually { try worker.call(worker.request()).acquired == [] && queue.storedStart() == 6 }
+    }
+
+    @Test("a rejected record waits until its dead letter can be written")
+    func deadLetter() throws {
+        let queue = try Queue([["a"]])
+        try queue.set("errors.deadletterqueue.topic.name", "dlq.t")
+        try queue.set("errors.deadletterqueue.copy.record.enable", "true")
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-0×1"])
+        #expect(try worker.acknowledge(0...0, as: [3], closing: true) == .noError)
+        try eventually { queue.fixture.log.all.contains { $0.contains("cannot write 1 dead letters") } }
+        #expect(try queue.storedStart() == 0)
+        try queue.admin.createTopic("dlq.t", settings: [("errors.deadletterqueue.group.enable", "true")])
+        try eventually { try queue.storedStart() == 1 }
+        #expect(try queue.admin.values("dlq.t", from: 0) == ["a"])
+    }
+
+    @Test("ACLs and the fetch quota are checked before records are acquired")
+    func checkedFirst() throws {
+        let fixture = try SecureFixture(Self.settings)
+        let admin = fixture.admin
+        try admin.createTopic("t")
+        let topic = try ShareWorker.initialize("t", at: 0, through: admin)
+        for _ in 0..<2 {
+            #expect(try admin.produce("t", batch([String(repeating: "x", count: 100_000)])).errorCode == 0)
+        }
+        func alice(_ member: String) throws -> ShareWorker {
+            ShareWorker(member, try fixture.connect(as: "alice", "hers"), topic: topic)
+        }
+        #expect(try alice("1").fetch().errorCode == ErrorCode.groupAuthorizationFailed.rawValue)
+        try fixture.allow("alice", .read, type: 3, "g")
+        let worker = try alice("1")
+        let denied = ErrorCode.topicAuthorizationFailed
+        #expect(try worker.fetch().onlyPartition?.errorCode == denied.rawValue)
+        #expect(try worker.fetch { $0.topics = [] }.onlyPartition?.errorCode == denied.rawValue)
+        #expect(try worker.acknowledge(0...0) == denied)
+        try fixture.allow("alice", .read, "t")
+
+        var quota = AlterClientQuotasRequest()
+        quota.entries = [.init()]
+        (quota.entries[0].entity, quota.entries[0].ops) = ([.init()], [.init()])
+        (quota.entries[0].entity[0].entityType, quota.entries[0].entity[0].entityName) = ("user", "alice")
+        (quota.entries[0].ops[0].key, quota.entries[0].ops[0].value) = ("consumer_byte_rate", 100)
+        #expect(try admin.call(quota).entries.map(\.errorCode) == [0])
+        #expect(try worker.fetch().acquired == ["0-0×1"])
+        let throttled = try alice("2").fetch()
+        #expect(throttled.acquired == [] && throttled.throttleTimeMs > 0)
+        #expect(try ShareWorker("3", admin, topic: topic).fetch().acquired == ["1-1×1"])
+        withExtendedLifetime(worker) {}
+    }
+}
