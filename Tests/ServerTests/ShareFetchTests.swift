@@ -42,7 +42,8 @@ import Testing
         }
     }
 
-    @Test("workers share a partition, and what they accepted survives a restart", arguments: [1, 2])
+    @Test(
+        "workers share a partition, and what they accepted survives a restart", arguments: [1, 2])
     func sharing(version: Int16) throws {
         let queue = try Queue([["a", "b"], ["c", "d"], ["e"]])
         let (first, second) = (try queue.worker("1"), try queue.worker("2"))
@@ -54,7 +55,8 @@ import Testing
         #expect(try first.acknowledge(2...2) == .invalidRecordState)
         #expect(try second.acknowledge(2...4) == .noError)
 
-        let again = try first.call(first.request(maxWaitMs: .max, acknowledging: 0...1, as: [1, 2]))
+        let again = try first.call(
+            first.request(maxWaitMs: .max, acknowledging: 0...1, as: [1, 2]))
         #expect(again.acquired == ["1-1×2"] && again.onlyPartition?.acknowledgeErrorCode == 0)
         try queue.fixture.restart()
         #expect(try queue.worker("3").fetch().acquired == ["1-1×2"])
@@ -64,7 +66,9 @@ import Testing
     func secondVersion() throws {
         let queue = try Queue([["a", "b", "c"]])
         let worker = try queue.worker("1")
-        #expect(try worker.fetch { ($0.maxRecords, $0.shareAcquireMode) = (2, 1) }.acquired == ["0-1×1"])
+        #expect(
+            try worker.fetch { ($0.maxRecords, $0.shareAcquireMode) = (2, 1) }.acquired == ["0-1×1"]
+        )
         var renewal = worker.request(acknowledging: 0...1, as: [4])
         renewal.isRenewAck = true
         #expect(try worker.call(renewal).errorCode == ErrorCode.invalidRequest.rawValue)
@@ -77,7 +81,8 @@ import Testing
 
     @Test("sessions have epochs and a limit, and closing one releases its records")
     func sessions() throws {
-        let queue = try Queue([["a", "b"]], ["group.share.max.share.sessions=1", "group.share.max.size=1"])
+        let queue = try Queue(
+            [["a", "b"]], ["group.share.max.share.sessions=1", "group.share.max.size=1"])
         let (first, second) = (try queue.worker("1"), try queue.worker("2"))
         #expect(try first.acknowledge(0...0) == .invalidShareSessionEpoch)
         #expect(try first.acknowledge(0...0, closing: true) == .shareSessionNotFound)
@@ -122,7 +127,8 @@ import Testing
         try queue.produce(["a"])
         #expect(try receive().acquired == ["0-0×1"])
         try queue.produce([String(repeating: "x", count: 1000)])
-        let response = try patient.client.receive(ShareFetchRequest.self, version: 2, correlation: correlation)
+        let response = try patient.client.receive(
+            ShareFetchRequest.self, version: 2, correlation: correlation)
         #expect(response.acquired == ["1-1×1"])
     }
 
@@ -132,7 +138,9 @@ import Testing
         let old = try queue.worker("1")
         #expect(try old.fetch { $0.maxRecords = 1 }.acquired == ["0-0×1"])
         // Its record returns when the broker has seen the connection end.
-        #expect(try ShareWorker("witness", old.client, topic: queue.topic).fetch().acquired == ["1-1×1"])
+        #expect(
+            try ShareWorker("witness", old.client, topic: queue.topic).fetch().acquired == ["1-1×1"]
+        )
         let new = try queue.worker("1")
         #expect(try new.call(new.request()).errorCode == 0)
         old.client.reset()
@@ -163,7 +171,8 @@ import Testing
         #expect(try queue.admin.call(request).responses[0].errorCode == 0)
         let response = try receive()
         let code = ErrorCode(rawValue: response.onlyPartition?.errorCode ?? 0)
-        #expect(response.errorCode == 0 && [.unknownTopicOrPartition, .unknownTopicId].contains(code))
+        #expect(
+            response.errorCode == 0 && [.unknownTopicOrPartition, .unknownTopicId].contains(code))
     }
 
     @Test("the offset reset is stored at once, and altered offsets are not served from memory")
@@ -202,7 +211,9 @@ import Testing
         let worker = try queue.worker("1")
         #expect(try worker.fetch().acquired == ["3-4×1"])
         #expect(try worker.acknowledge(3...4) == .noError)
-        try eventually { try worker.call(worker.request()).acquired == [] && queue.storedStart() == 6 }
+        try eventually {
+            try worker.call(worker.request()).acquired == [] && queue.storedStart() == 6
+        }
     }
 
     @Test("a rejected record waits until its dead letter can be written")
@@ -213,9 +224,12 @@ import Testing
         let worker = try queue.worker("1")
         #expect(try worker.fetch().acquired == ["0-0×1"])
         #expect(try worker.acknowledge(0...0, as: [3], closing: true) == .noError)
-        try eventually { queue.fixture.log.all.contains { $0.contains("cannot write 1 dead letters") } }
+        try eventually {
+            queue.fixture.log.all.contains { $0.contains("cannot write 1 dead letters") }
+        }
         #expect(try queue.storedStart() == 0)
-        try queue.admin.createTopic("dlq.t", settings: [("errors.deadletterqueue.group.enable", "true")])
+        try queue.admin.createTopic(
+            "dlq.t", settings: [("errors.deadletterqueue.group.enable", "true")])
         try eventually { try queue.storedStart() == 1 }
         #expect(try queue.admin.values("dlq.t", from: 0) == ["a"])
     }
@@ -227,7 +241,9 @@ import Testing
         try admin.createTopic("t")
         let topic = try ShareWorker.initialize("t", at: 0, through: admin)
         for _ in 0..<2 {
-            #expect(try admin.produce("t", batch([String(repeating: "x", count: 100_000)])).errorCode == 0)
+            #expect(
+                try admin.produce("t", batch([String(repeating: "x", count: 100_000)])).errorCode
+                    == 0)
         }
         func alice(_ member: String) throws -> ShareWorker {
             ShareWorker(member, try fixture.connect(as: "alice", "hers"), topic: topic)
@@ -244,7 +260,9 @@ import Testing
         var quota = AlterClientQuotasRequest()
         quota.entries = [.init()]
         (quota.entries[0].entity, quota.entries[0].ops) = ([.init()], [.init()])
-        (quota.entries[0].entity[0].entityType, quota.entries[0].entity[0].entityName) = ("user", "alice")
+        (quota.entries[0].entity[0].entityType, quota.entries[0].entity[0].entityName) = (
+            "user", "alice"
+        )
         (quota.entries[0].ops[0].key, quota.entries[0].ops[0].value) = ("consumer_byte_rate", 100)
         #expect(try admin.call(quota).entries.map(\.errorCode) == [0])
         #expect(try worker.fetch().acquired == ["0-0×1"])

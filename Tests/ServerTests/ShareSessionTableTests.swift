@@ -24,7 +24,9 @@ import Testing
         let opened = try table.open(member, on: 1, with: keys(0, 1, 0), limit: 1)
         #expect(opened.partitions.map(\.key) == keys(0, 1))
         _ = try table.advance(member, epoch: 1, changes: nil)
-        #expect(try table.advance(member, epoch: 2, changes: ([], [])).partitions.map(\.key) == keys(1, 0))
+        #expect(
+            try table.advance(member, epoch: 2, changes: ([], [])).partitions.map(\.key)
+                == keys(1, 0))
         let changed = try table.advance(member, epoch: 3, changes: (keys(2), keys(0)))
         #expect(changed.partitions.map(\.key) == keys(1, 2) && changed.released.isEmpty)
         #expect(table.close(connection: 1).flatMap(\.released).map(\.key) == keys(1, 2))
@@ -33,10 +35,14 @@ import Testing
     @Test("the partitions of all sessions are bounded, and a closed session makes room")
     func bound() throws {
         var table = ShareSessionTable(totalLimit: 3)
-        let (first, second) = (try ShareMember(group: "g", id: "a"), try ShareMember(group: "g", id: "b"))
+        let (first, second) = (
+            try ShareMember(group: "g", id: "a"), try ShareMember(group: "g", id: "b")
+        )
         _ = try table.open(first, on: 1, with: keys(0, 1), limit: 9)
         #expect(throws: Refusal.self) { try table.open(second, on: 2, with: keys(0, 1), limit: 9) }
-        #expect(throws: Refusal.self) { try table.advance(first, epoch: 1, changes: (keys(2, 3), [])) }
+        #expect(throws: Refusal.self) {
+            try table.advance(first, epoch: 1, changes: (keys(2, 3), []))
+        }
         _ = try table.advance(first, epoch: -1, changes: nil)
         #expect(try table.open(second, on: 2, with: keys(0, 1, 2), limit: 9).partitions.count == 3)
     }

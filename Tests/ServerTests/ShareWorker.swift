@@ -19,7 +19,8 @@ final class ShareWorker {
 
     /// The session's next fetch, of partition 0.
     func request(
-        maxWaitMs: Int32 = 0, acknowledging offsets: ClosedRange<Int64>? = nil, as types: [Int8] = [1]
+        maxWaitMs: Int32 = 0, acknowledging offsets: ClosedRange<Int64>? = nil,
+        as types: [Int8] = [1]
     ) -> ShareFetchRequest {
         var request = ShareFetchRequest()
         (request.groupId, request.memberId, request.shareSessionEpoch) = ("g", member, epoch)
@@ -42,7 +43,8 @@ final class ShareWorker {
     }
 
     /// Waits for records.
-    func fetch(_ change: (inout ShareFetchRequest) -> Void = { _ in }) throws -> ShareFetchResponse {
+    func fetch(_ change: (inout ShareFetchRequest) -> Void = { _ in }) throws -> ShareFetchResponse
+    {
         var request = request(maxWaitMs: .max)
         change(&request)
         return try call(request)
@@ -72,7 +74,8 @@ final class ShareWorker {
         request.topics[0].partitions[0].acknowledgementBatches = [batch]
         let response = try client.call(request, version: version)
         if response.errorCode == 0 { epoch += 1 }
-        return ErrorCode(rawValue: response.responses.first?.partitions[0].errorCode ?? response.errorCode)
+        return ErrorCode(
+            rawValue: response.responses.first?.partitions[0].errorCode ?? response.errorCode)
     }
 
     /// Initializes the state of partition 0, as the group's coordinator would.

@@ -25,14 +25,17 @@ extension ScrapeSource {
                 "\(prefix)_state_write_failures_total", .counter,
                 "Writes to a share coordinator that failed.", .count(totals.failedStateWrites)),
             MetricFamily(
-                "\(prefix)_dead_letters_total", .counter, "Records that were written as dead letters.",
+                "\(prefix)_dead_letters_total", .counter,
+                "Records that were written as dead letters.",
                 .count(totals.deadLetters)),
             MetricFamily(
-                "\(prefix)_dead_letters_pending", .gauge, "Records that wait for their dead letters.",
+                "\(prefix)_dead_letters_pending", .gauge,
+                "Records that wait for their dead letters.",
                 .count(survey.archivingCount)),
             MetricFamily(
                 "\(prefix)_dead_letter_failures_total", .counter,
-                "Attempts to write dead letters that failed.", .count(totals.failedDeadLetterWrites)),
+                "Attempts to write dead letters that failed.", .count(totals.failedDeadLetterWrites)
+            ),
         ]
     }
 }

@@ -42,7 +42,8 @@ struct ShareFetchHandler: RequestHandler {
                         call.answer(
                             ShareFetchResponse(
                                 acknowledged + fetched,
-                                lockDuration: view.shareSettings(of: group).lockDuration, view.image,
+                                lockDuration: view.shareSettings(of: group).lockDuration,
+                                view.image,
                                 for: call.connection))
                     }
                 }
@@ -58,7 +59,8 @@ struct ShareFetchHandler: RequestHandler {
         respond: @escaping @Sendable ([ShareResult]) -> Void
     ) {
         let mostBytes = min(Int(request.maxBytes), maxBytes, call.usage?.fetchAllowance ?? .max)
-        guard let session = change.session, session.isOpen, !call.connection.isClosed, mostBytes > 0,
+        guard let session = change.session, session.isOpen, !call.connection.isClosed,
+            mostBytes > 0,
             request.maxRecords > 0
         else { return respond([]) }
         let reading = ShareReading(

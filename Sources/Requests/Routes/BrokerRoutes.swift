@@ -12,7 +12,8 @@ package enum BrokerRoutes {
         _ configuration: BrokerConfiguration, view: CurrentView, controller: ControllerChannel,
         quorum: QuorumDriver, peers: QuorumPeers,
         coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
-        longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves, meters: BrokerMeters?,
+        longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves,
+        meters: BrokerMeters?,
         shares: ShareLeader, contentLimit: Int, rules: AnswerRules
     ) -> [RequestRouter] {
         let world = storage.world
@@ -37,7 +38,9 @@ package enum BrokerRoutes {
                         maxBytes: configuration.fetchMaxBytes, checks: checks, suspect: suspect),
                     longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
                     checks: checks)),
-            Route(hot: ShareFetchHandler(shares: shares, longPolls: longPolls, maxBytes: configuration.fetchMaxBytes)),
+            Route(
+                hot: ShareFetchHandler(
+                    shares: shares, longPolls: longPolls, maxBytes: configuration.fetchMaxBytes)),
             Route(ShareAcknowledgeHandler(shares: shares)),
             Route(ListOffsetsHandler(view: view, background: world.background)),
             Route(

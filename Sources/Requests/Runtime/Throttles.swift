@@ -124,7 +124,9 @@ package final class Throttles: Sendable {
                 for partition in topic.partitions { bytes += partition.records?.count ?? 0 }
             }
             if Response.apiKey == .shareFetch, let shared = response as? ShareFetchResponse {
-                bytes = shared.responses.flatMap(\.partitions).reduce(0) { $0 + ($1.records?.count ?? 0) }
+                bytes = shared.responses.flatMap(\.partitions).reduce(0) {
+                    $0 + ($1.records?.count ?? 0)
+                }
             }
             return max(delay(fetched: bytes), min(response.throttleTimeMs, Throttles.longestDelay))
         }

@@ -18,7 +18,8 @@ struct ShareReading: Sendable {
     let minBytes: Int
 
     static let nothing = ShareReading(
-        sources: [], demand: ShareDemand(member: "", maximumRecords: 0, isExact: true, batchSize: 0),
+        sources: [],
+        demand: ShareDemand(member: "", maximumRecords: 0, isExact: true, batchSize: 0),
         maxBytes: 0, minBytes: 0)
 
     var drivers: [SharePartitionDriver] { sources.compactMap { try? $0.driver.get() } }
@@ -45,7 +46,8 @@ struct ShareReading: Sendable {
                 let driver = try source.driver.get()
                 guard acquiring, demand.maximumRecords > 0, room > 0,
                     let batches = try driver.acquire(
-                        demand, maxBytes: min(share, room), longestBatch: room == maxBytes ? .max : room)
+                        demand, maxBytes: min(share, room),
+                        longestBatch: room == maxBytes ? .max : room)
                 else { return result }
                 result.batches = batches
                 room -= batches.region.count
@@ -63,7 +65,8 @@ struct ShareReading: Sendable {
         results.allSatisfy { $0.fetchError != nil }
             || zip(sources, results).contains { source, result in
                 result.batches != nil
-                    || result.fetchError.map { $0.code.rawValue != source.partition.reported } == true
+                    || result.fetchError.map { $0.code.rawValue != source.partition.reported }
+                        == true
             }
     }
 

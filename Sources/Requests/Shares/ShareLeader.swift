@@ -22,7 +22,8 @@ package final class ShareLeader: Sendable {
         partitions = SharePartitionSet(
             ShareContext(
                 view: view, world: world, states: coordinators.shareStates,
-                deadLetters: DeadLetters(coordinators, view: view, world: world), checks: checks, damage: damage))
+                deadLetters: DeadLetters(coordinators, view: view, world: world), checks: checks,
+                damage: damage))
     }
 
     // MARK: Requests
@@ -31,7 +32,8 @@ package final class ShareLeader: Sendable {
     ///
     /// - Parameter then: unless this throws, called on that loop once the acknowledgements are stored or refused.
     func begin(
-        _ request: ShareRequest, _ head: RequestHead, from connection: any Connection, rules: AnswerRules,
+        _ request: ShareRequest, _ head: RequestHead, from connection: any Connection,
+        rules: AnswerRules,
         then: @escaping @Sendable (ShareSessionTable.Change, [ShareResult]) -> Void
     ) throws(Refusal) {
         let cluster = view.now
@@ -45,7 +47,8 @@ package final class ShareLeader: Sendable {
         let (id, limit) = (connection.id, Int(cluster.settings.groups.share.maximumSessions))
         let change = try sessions.withLock { (table) throws(Refusal) in
             request.epoch == 0
-                ? try table.open(request.member, on: id, with: request.changes?.added ?? [], limit: limit)
+                ? try table.open(
+                    request.member, on: id, with: request.changes?.added ?? [], limit: limit)
                 : try table.advance(request.member, epoch: request.epoch, changes: request.changes)
         }
         if request.acknowledged.isEmpty {
@@ -81,8 +84,11 @@ package final class ShareLeader: Sendable {
         return members.map { member in
             let driver = Result { () throws(Refusal) in
                 let led = try LedPartition(member.key, in: cluster, access: access)
-                if let driver = member.driver, driver.serves(led.partition, in: led.epoch) { return driver }
-                let driver = try partitions.attach(member.key, to: led, in: cluster, on: call.connection.loop)
+                if let driver = member.driver, driver.serves(led.partition, in: led.epoch) {
+                    return driver
+                }
+                let driver = try partitions.attach(
+                    member.key, to: led, in: cluster, on: call.connection.loop)
                 member.keep(driver)
                 return driver
             }
@@ -102,7 +108,9 @@ package final class ShareLeader: Sendable {
         if let session = change.ended {
             session.end()
             for partition in change.released {
-                partitions[partition.key]?.advance { machine, _ in machine.release(session.member.id) }
+                partitions[partition.key]?.advance { machine, _ in
+                    machine.release(session.member.id)
+                }
             }
         }
         for partition in change.dropped { partition.drop() }
@@ -122,7 +130,11 @@ package final class ShareLeader: Sendable {
         for driver in partitions.all {
             do throws(Refusal) {
                 let led = try LedPartition(driver.key, in: cluster)
-                if driver.serves(led.partition, in: led.epoch) { driver.advance() } else { driver.end() }
+                if driver.serves(led.partition, in: led.epoch) {
+                    driver.advance()
+                } else {
+                    driver.end()
+                }
             } catch {
                 driver.end(error)
             }

@@ -61,7 +61,9 @@ extension SharePartitionDriver {
     }
 
     /// Reads from the machine's next offset, after moving that up to the log's start.
-    private func read(_ machine: inout SharePartition, maxBytes: Int) throws(Refusal) -> PartitionSlice? {
+    private func read(_ machine: inout SharePartition, maxBytes: Int) throws(Refusal)
+        -> PartitionSlice?
+    {
         while let offset = machine.nextOffset {
             do throws(Refusal) {
                 return try partition.read(
@@ -73,10 +75,13 @@ extension SharePartitionDriver {
                     throw Refusal(.notLeaderOrFollower, error.message)
                 }
                 guard error.code == .offsetOutOfRange else {
-                    if error.code == .kafkaStorageError { context.damage.suspect(partition, at: offset) }
+                    if error.code == .kafkaStorageError {
+                        context.damage.suspect(partition, at: offset)
+                    }
                     throw error
                 }
-                let start = try partition.listOffset(at: -2, .uncommitted, in: epoch, for: BrokerID.none)
+                let start = try partition.listOffset(
+                    at: -2, .uncommitted, in: epoch, for: BrokerID.none)
                 // An offset past the log's end waits for the log to reach it.
                 guard let start = start?.offset, start > offset else { return nil }
                 machine.logStarts(at: start)
@@ -131,11 +136,14 @@ private struct SliceBatches {
                     while let last = aborted[id]?.last, last.lastOffset < offset {
                         aborted[id]?.removeLast()
                     }
-                    if let next = aborted[id]?.last, next.firstOffset <= offset { content = .aborted }
+                    if let next = aborted[id]?.last, next.firstOffset <= offset {
+                        content = .aborted
+                    }
                 }
                 starts.append(byteCount + header.sizeInBytes)
                 extents.append(
-                    BatchExtent(first: header.baseOffset, last: header.lastOffset, content: content))
+                    BatchExtent(first: header.baseOffset, last: header.lastOffset, content: content)
+                )
                 let first = max(header.baseOffset, read.slice.startOffset)
                 if content == .records, header.lastOffset >= first {
                     wanted -= header.lastOffset.distance(from: first) + 1

@@ -46,7 +46,8 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         self.epoch = epoch
         self.context = context
         self.didEnd = didEnd
-        let machine = SharePartition(leaderEpoch: epoch, settings: view.shareSettings(of: key.group))
+        let machine = SharePartition(
+            leaderEpoch: epoch, settings: view.shareSettings(of: key.group))
         state = Guarded(State(machine: machine, view: view), rank: .registry)
         let scope = Scope(on: loop)
         self.scope = scope
@@ -207,9 +208,13 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         let isolation: Isolation =
             context.view.now.shareSettings(of: key.group).readsCommitted ? .committed : .uncommitted
         // The end comes first, so that a record which is appended during the search is not skipped.
-        let end = time == -2 ? nil : try partition.listOffset(at: -1, isolation, in: epoch, for: BrokerID.none)
+        let end =
+            time == -2
+            ? nil : try partition.listOffset(at: -1, isolation, in: epoch, for: BrokerID.none)
         if time == -1 { return end?.offset }
-        return (try partition.listOffset(at: time, isolation, in: epoch, for: BrokerID.none) ?? end)?.offset
+        return
+            (try partition.listOffset(at: time, isolation, in: epoch, for: BrokerID.none) ?? end)?
+            .offset
     }
 
     private func writeLetters(
@@ -223,7 +228,11 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         let count = ranges.reduce(0) { $0 + Int($1.last.distance(from: $1.first)) + 1 }
         context.deadLetters.write(letters, of: key, settings: settings) { [self] refusal in
             context.totals.withLock {
-                if refusal == nil { $0.deadLetters += count } else { $0.failedDeadLetterWrites += 1 }
+                if refusal == nil {
+                    $0.deadLetters += count
+                } else {
+                    $0.failedDeadLetterWrites += 1
+                }
             }
             if let refusal {
                 context.world.log(

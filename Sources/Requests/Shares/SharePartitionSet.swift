@@ -26,7 +26,9 @@ final class SharePartitionSet: Sendable {
         while true {
             var outdated: SharePartitionDriver?
             let driver = drivers.withLock { drivers -> SharePartitionDriver? in
-                if let found = drivers[key], found.serves(led.partition, in: led.epoch) { return found }
+                if let found = drivers[key], found.serves(led.partition, in: led.epoch) {
+                    return found
+                }
                 outdated = drivers.removeValue(forKey: key)
                 if drivers.count >= Self.limit { return nil }
                 drivers[key] = SharePartitionDriver(

@@ -35,13 +35,16 @@ struct ShareRequest: Sendable {
         changes = (added, forgotten)
 
         if epoch == 0, !acknowledged.isEmpty {
-            throw Refusal(.invalidRequest, "a request that opens a share session cannot acknowledge")
+            throw Refusal(
+                .invalidRequest, "a request that opens a share session cannot acknowledge")
         }
         guard (0...1).contains(request.shareAcquireMode) else {
             throw Refusal(.invalidRequest, "unknown acquire mode \(request.shareAcquireMode)")
         }
         if request.isRenewAck,
-            (request.maxBytes, request.minBytes, request.maxRecords, request.maxWaitMs) != (0, 0, 0, 0)
+            (request.maxBytes, request.minBytes, request.maxRecords, request.maxWaitMs) != (
+                0, 0, 0, 0
+            )
         {
             throw Refusal(.invalidRequest, "a request that renews locks cannot fetch or wait")
         }
@@ -57,7 +60,8 @@ struct ShareRequest: Sendable {
         for topic in request.topics {
             for partition in topic.partitions {
                 add(
-                    partition.acknowledgementBatches, of: key(topic.topicId, partition.partitionIndex),
+                    partition.acknowledgementBatches,
+                    of: key(topic.topicId, partition.partitionIndex),
                     isRenewal: request.isRenewAck)
             }
         }
@@ -66,7 +70,8 @@ struct ShareRequest: Sendable {
     private static func check(_ partitionCount: Int) throws(Refusal) {
         if partitionCount <= ShareSessionTable.partitionLimit { return }
         throw Refusal(
-            .invalidRequest, "a request may list \(ShareSessionTable.partitionLimit) partitions at most")
+            .invalidRequest,
+            "a request may list \(ShareSessionTable.partitionLimit) partitions at most")
     }
 
     private func key(_ topic: TopicID, _ index: Int32) -> SharePartitionKey {
@@ -79,7 +84,8 @@ struct ShareRequest: Sendable {
         let parsed = Result { () throws(Refusal) in
             var all = Acknowledgements(isRenewal: isRenewal)
             for batch in batches {
-                try all.add(first: batch.firstOffset, last: batch.lastOffset, types: batch.acknowledgeTypes)
+                try all.add(
+                    first: batch.firstOffset, last: batch.lastOffset, types: batch.acknowledgeTypes)
             }
             return all
         }

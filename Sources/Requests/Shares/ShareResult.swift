@@ -21,7 +21,9 @@ extension [ShareResult] {
     /// One list for each topic, with one result for each partition.
     fileprivate var byTopic: [[ShareResult]] {
         var topics: [[ShareResult]] = []
-        for var result in sorted(by: { ($0.key.topic, $0.key.partition) < ($1.key.topic, $1.key.partition) }) {
+        for var result in sorted(by: {
+            ($0.key.topic, $0.key.partition) < ($1.key.topic, $1.key.partition)
+        }) {
             if topics.last?.last?.key.topic != result.key.topic { topics.append([]) }
             let last = topics.count - 1
             if topics[last].last?.key.partition == result.key.partition {
@@ -60,7 +62,10 @@ extension NamedLeader {
 }
 
 extension ShareFetchResponse {
-    init(_ results: [ShareResult], lockDuration: Int32, _ image: MetadataImage, for client: any Connection) {
+    init(
+        _ results: [ShareResult], lockDuration: Int32, _ image: MetadataImage,
+        for client: any Connection
+    ) {
         self.init()
         var hints = LeaderHints(image)
         acquisitionLockTimeoutMs = lockDuration
@@ -77,8 +82,11 @@ extension ShareFetchResponse {
                     ?? hints.leader(of: result.key, after: result.acknowledgeError) ?? .unknown
                 // Java's client refuses null.
                 data.records = result.batches.map { .file($0.region) } ?? .bytes(.empty)
-                data.acquiredRecords = (result.batches?.loan.ranges ?? []).messages { acquired, range in
-                    (acquired.firstOffset, acquired.lastOffset) = (range.first.rawValue, range.last.rawValue)
+                data.acquiredRecords = (result.batches?.loan.ranges ?? []).messages {
+                    acquired, range in
+                    (acquired.firstOffset, acquired.lastOffset) = (
+                        range.first.rawValue, range.last.rawValue
+                    )
                     acquired.deliveryCount = range.deliveryCount
                 }
             }
@@ -93,7 +101,10 @@ extension ShareFetchResponse {
 }
 
 extension ShareAcknowledgeResponse {
-    init(_ results: [ShareResult], lockDuration: Int32, _ image: MetadataImage, for client: any Connection) {
+    init(
+        _ results: [ShareResult], lockDuration: Int32, _ image: MetadataImage,
+        for client: any Connection
+    ) {
         self.init()
         var hints = LeaderHints(image)
         acquisitionLockTimeoutMs = lockDuration
@@ -103,7 +114,8 @@ extension ShareAcknowledgeResponse {
                 data.partitionIndex = result.key.partition.rawValue
                 data.errorCode = result.acknowledgeError?.code.rawValue ?? 0
                 data.errorMessage = result.acknowledgeError?.message
-                data.currentLeader = hints.leader(of: result.key, after: result.acknowledgeError) ?? .unknown
+                data.currentLeader =
+                    hints.leader(of: result.key, after: result.acknowledgeError) ?? .unknown
             }
         }
         nodeEndpoints = hints.nodes(for: client)

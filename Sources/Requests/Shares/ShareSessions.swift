@@ -17,7 +17,9 @@ struct ShareMember: Hashable, Comparable, Sendable {
         (self.group, self.id) = (group.exact, id.exact)
     }
 
-    static func < (left: Self, right: Self) -> Bool { (left.group, left.id) < (right.group, right.id) }
+    static func < (left: Self, right: Self) -> Bool {
+        (left.group, left.id) < (right.group, right.id)
+    }
 }
 
 /// The share sessions of a broker: which partitions each member fetches, and the epoch of its next request.
@@ -66,7 +68,9 @@ struct ShareSessionTable: Sendable {
         let old = entries[member]
         guard old != nil || entries.count < limit,
             partitionCount - (old?.partitions.count ?? 0) + keys.count <= totalLimit
-        else { throw Refusal(.shareSessionLimitReached, "this broker has no room for a share session") }
+        else {
+            throw Refusal(.shareSessionLimitReached, "this broker has no room for a share session")
+        }
         _ = close(member)
         var entry = Entry(session: ShareSession(member), connection: connection)
         entry.partitions = Self.adding(keys, to: [])
@@ -92,7 +96,8 @@ struct ShareSessionTable: Sendable {
         var entry = entries.values[index]
         guard epoch == entry.nextEpoch else {
             throw Refusal(
-                .invalidShareSessionEpoch, "share session epoch \(entry.nextEpoch) expected, \(epoch) found")
+                .invalidShareSessionEpoch,
+                "share session epoch \(entry.nextEpoch) expected, \(epoch) found")
         }
         entry.nextEpoch = epoch == .max ? 1 : epoch + 1
         var change = Change(session: entry.session)
@@ -105,12 +110,14 @@ struct ShareSessionTable: Sendable {
             }
             let total = partitionCount - entry.partitions.count + partitions.count
             guard partitions.count <= Self.partitionLimit, total <= totalLimit else {
-                throw Refusal(.shareSessionLimitReached, "the share session has too many partitions")
+                throw Refusal(
+                    .shareSessionLimitReached, "the share session has too many partitions")
             }
             (entry.partitions, partitionCount) = (partitions, total)
             entry.fetchCount += 1
             let first = entry.fetchCount % max(partitions.count, 1)
-            change.partitions = first == 0 ? partitions : Array(partitions[first...] + partitions[..<first])
+            change.partitions =
+                first == 0 ? partitions : Array(partitions[first...] + partitions[..<first])
         }
         entries.values[index] = entry
         return change

@@ -117,7 +117,8 @@ package final class Broker: Sendable {
         self.coordinators = coordinators
         let checks = ReadChecks(damage: damage, world: world)
         let shares = ShareLeader(
-            view: partitions.view, coordinators: coordinators, checks: checks, damage: damage, world: world)
+            view: partitions.view, coordinators: coordinators, checks: checks, damage: damage,
+            world: world)
         self.shares = shares
         let compaction = Compaction(
             storage: storage, view: partitions.view, loop: network.loops[0],

@@ -101,7 +101,8 @@ final class SharePartitionFixture {
             do throws(Refusal) {
                 var all = Acknowledgements(isRenewal: true)
                 try all.add(
-                    first: offsets.lowerBound, last: offsets.upperBound, types: kinds.map(\.rawValue))
+                    first: offsets.lowerBound, last: offsets.upperBound,
+                    types: kinds.map(\.rawValue))
                 try machine.acknowledge(all, by: member.exact, at: now, reply: reply)
             } catch {
                 reply(error)

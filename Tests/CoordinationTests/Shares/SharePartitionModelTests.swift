@@ -40,7 +40,8 @@ private struct ModelRun {
             let content = [BatchExtent.Content.nothing, .aborted, .records][min(random(8), 2)]
             if random(8) > 0 || last == Self.size - 1 {
                 share.log.append(
-                    BatchExtent(first: Offset(Int64(first)), last: Offset(Int64(last)), content: content))
+                    BatchExtent(
+                        first: Offset(Int64(first)), last: Offset(Int64(last)), content: content))
                 if content == .records { deliverable.formUnion(first...last) }
             }
             first = last + 1
@@ -63,7 +64,9 @@ private struct ModelRun {
         case 34..<38: wait(Int64(random(300)))
         case 38:
             share.step { $0.release(member.exact) }
-            for offset in records.indices where records[offset].lock?.member == member { release(offset) }
+            for offset in records.indices where records[offset].lock?.member == member {
+                release(offset)
+            }
         default: changeLeader()
         }
         try compare()
@@ -108,9 +111,12 @@ private struct ModelRun {
         if held.isEmpty { return }
         let first = held[random(held.count)]
         let offsets = Array(first...min(first + random(4), Self.size - 1))
-        let choices: [Acknowledgements.Kind] = [.accept, .accept, .release, .release, .reject, .renew, .gap]
+        let choices: [Acknowledgements.Kind] = [
+            .accept, .accept, .release, .release, .reject, .renew, .gap,
+        ]
         let kinds = offsets.map { _ in choices[random(choices.count)] }
-        let outcome = share.acknowledge(Int64(first)...Int64(first + offsets.count - 1), kinds, by: member)
+        let outcome = share.acknowledge(
+            Int64(first)...Int64(first + offsets.count - 1), kinds, by: member)
         let isRefused = outcome.code == .invalidRecordState || outcome.code == .invalidRequest
         try #require(isRefused == !offsets.allSatisfy(held.contains))
         if isRefused { return }
@@ -143,7 +149,9 @@ private struct ModelRun {
 
     private mutating func finishLetters(failed: Bool) {
         for range in failed ? [] : share.letters ?? [] {
-            for offset in range.first.rawValue...range.last.rawValue { settle(Int(offset), .archived) }
+            for offset in range.first.rawValue...range.last.rawValue {
+                settle(Int(offset), .archived)
+            }
         }
         share.finishLetters(failed: failed)
     }
@@ -163,7 +171,9 @@ private struct ModelRun {
     private func compare() throws {
         guard share.machine.phase == .active else { return }
         let window = share.machine.window
-        var actual = (0..<Self.size).map { Record(state: $0 < window.start ? .archived : .available) }
+        var actual = (0..<Self.size).map {
+            Record(state: $0 < window.start ? .archived : .available)
+        }
         for run in window.runs {
             for offset in run.first...run.last {
                 actual[Int(offset)] = Record(state: run.state, count: run.deliveryCount)
@@ -172,7 +182,8 @@ private struct ModelRun {
         let differing = deliverable.filter { offset in
             let (found, expected) = (actual[offset], records[offset])
             return offset < window.start
-                ? !expected.state.isFinished : (found.state, found.count) != (expected.state, expected.count)
+                ? !expected.state.isFinished
+                : (found.state, found.count) != (expected.state, expected.count)
         }
         try #require(differing == [])
         try #require(share.stored.startOffset.rawValue <= window.start)

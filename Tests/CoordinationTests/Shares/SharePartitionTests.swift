@@ -95,7 +95,9 @@ import Testing
 
         let odd = Fixture(
             [0...9],
-            stored: [(5 ... .max, .archived, .max), (.min ... 2, .acquired, -7), (2...6, .available, 1)])
+            stored: [
+                (5 ... .max, .archived, .max), (.min...2, .acquired, -7), (2...6, .available, 1),
+            ])
         #expect(odd.fetch() == ["0-2×1", "3-6×2"])
         odd.acknowledge(0...0, .accept)
         #expect(odd.write?.deliveryCompleteCount == .max)
@@ -103,7 +105,9 @@ import Testing
 
     // MARK: Acknowledging
 
-    @Test("the response waits for the write, and acknowledgements that arrive meanwhile share the next")
+    @Test(
+        "the response waits for the write, and acknowledgements that arrive meanwhile share the next"
+    )
     func sharedWrite() {
         let share = Fixture([0...9])
         share.fetch()
@@ -200,7 +204,9 @@ import Testing
 
     // MARK: Dead letters
 
-    @Test("a letter is written after its record is stored as archiving, and retried until it succeeds")
+    @Test(
+        "a letter is written after its record is stored as archiving, and retried until it succeeds"
+    )
     func deadLetters() {
         let share = Fixture([0...1], stored: [(1...1, .available, 1)]) {
             ($0.deadLetterTopic, $0.deliveryLimit) = ("dlq.t", 2)
@@ -224,7 +230,9 @@ import Testing
 
     @Test("records stop waiting for letters when the group no longer names a topic")
     func lettersSwitchedOff() {
-        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) { $0.deadLetterTopic = "dlq.t" }
+        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) {
+            $0.deadLetterTopic = "dlq.t"
+        }
         share.fetch()
         share.finishLetters(failed: true)
         share.step { $0.settings.deadLetterTopic = nil }
@@ -246,10 +254,13 @@ import Testing
         #expect(share.fetch() == [] && share.lag == 0)
     }
 
-    @Test("a start offset inside a batch and holes between ranges lend each offset once (KAFKA-19954)")
+    @Test(
+        "a start offset inside a batch and holes between ranges lend each offset once (KAFKA-19954)"
+    )
     func holes() {
         let share = Fixture(
-            [0...9, 10...19], start: 3, stored: [(5...6, .acknowledged, 1), (9...12, .available, 1)])
+            [0...9, 10...19], start: 3,
+            stored: [(5...6, .acknowledged, 1), (9...12, .available, 1)])
         #expect(share.fetch() == ["3-4×1", "7-8×1", "9-12×2", "13-19×1"])
         #expect(share.fetch(by: "b") == [])
     }

@@ -36,7 +36,8 @@ extension SharePartition {
 
     /// Fails every acknowledgement that waits, and forgets the state.
     package mutating func unload(_ refusal: Refusal) {
-        respond(exchange(&writingReplies, with: []) + exchange(&unwrittenReplies, with: []), refusal)
+        respond(
+            exchange(&writingReplies, with: []) + exchange(&unwrittenReplies, with: []), refusal)
         (phase, window, storedStart) = (.unloaded, ShareWindow(start: .zero), .none)
         (needsCheck, logStart) = (false, 0)
         effects.append(.wake)
@@ -75,7 +76,10 @@ extension SharePartition {
                 unload(Refusal(.notLeaderOrFollower, "the group's offsets have been reset"))
             }
             stateEpoch = stored.stateEpoch
-            guard stored.startOffset >= .zero else { return phase = .choosing }
+            guard stored.startOffset >= .zero else {
+                phase = .choosing
+                return
+            }
             window = ShareWindow(start: stored.startOffset, stored: stored.ranges)
             (phase, storedStart) = (.active, stored.startOffset)
         case .failure(let error):

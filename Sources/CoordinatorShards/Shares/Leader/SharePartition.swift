@@ -68,7 +68,11 @@ package struct SharePartition: Sendable {
 
         mutating func finish(failed: Bool, at now: MonotonicTime) {
             (isRunning, isFailing) = (false, failed)
-            if failed { notBefore = now.adding(milliseconds: backoff.next()) } else { backoff.reset() }
+            if failed {
+                notBefore = now.adding(milliseconds: backoff.next())
+            } else {
+                backoff.reset()
+            }
         }
     }
 

@@ -26,7 +26,8 @@ struct ShareWindow: Sendable {
 
         fileprivate func isLike(_ other: Run) -> Bool {
             state == other.state && deliveryCount == other.deliveryCount
-                && storage == other.storage && lock == other.lock && wasRejected == other.wasRejected
+                && storage == other.storage && lock == other.lock
+                && wasRejected == other.wasRejected
         }
     }
 
