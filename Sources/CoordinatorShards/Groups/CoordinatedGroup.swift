@@ -4,6 +4,8 @@ package import ApusWireProtocol
 package enum CoordinatedGroup: Sendable {
     case classic(ClassicGroup)
     case consumer(ConsumerGroup)
+    case share(ShareGroup)
+    case unserved(UnservedGroup)
 
     /// Works on a classic group in place; nil for another kind.
     ///
@@ -28,6 +30,16 @@ package enum CoordinatedGroup: Sendable {
         return try work(&group)
     }
 
+    /// Works on a share group in place, as above; nil for another kind.
+    @discardableResult mutating func withShare<Result>(_ work: (inout ShareGroup) -> Result)
+        -> Result?
+    {
+        guard case .share(var group) = self else { return nil }
+        self = Self.vacant
+        defer { self = .share(group) }
+        return work(&group)
+    }
+
     private static let vacant = CoordinatedGroup.classic(ClassicGroup(id: ""))
 }
 
@@ -43,13 +55,32 @@ extension CoordinatedGroup {
         switch self {
         case .classic: "classic"
         case .consumer: "consumer"
+        case .share: "share"
+        case .unserved(let group): group.typeName
         }
+    }
+
+    /// Whether the id is closed to classic members and to those of consumer groups.
+    var excludesConsumers: Bool {
+        switch self {
+        case .classic, .consumer: false
+        case .share, .unserved: true
+        }
+    }
+
+    /// The error for a request that needs another kind of group under this id.
+    func refusal(of id: String, as kind: String) -> Refusal {
+        var text = "Group '\(id)' is not a \(kind) group: its type is \(typeName)."
+        if case .unserved = self { text += " Apus keeps such groups, but does not serve them." }
+        return Refusal(.groupIdNotFound, text)
     }
 
     var stateName: String {
         switch self {
         case .classic(let group): group.stateName
         case .consumer(let group): group.image.stateName
+        case .share(let group): group.image.stateName
+        case .unserved: "Empty"
         }
     }
 
@@ -57,6 +88,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.protocolType ?? ""
         case .consumer: ClassicGroup.consumerType
+        case .share, .unserved: typeName
         }
     }
 
@@ -65,6 +97,8 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.isEmpty
         case .consumer(let group): group.isEmpty
+        case .share(let group): group.isEmpty
+        case .unserved: true
         }
     }
 
@@ -73,6 +107,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.isVoid
         case .consumer(let group): group.image.isVoid
+        case .share, .unserved: false
         }
     }
 
@@ -81,20 +116,24 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.logged.map { [.metadata(of: group.id, $0)] } ?? []
         case .consumer(let group): group.image.records
+        case .share(let group): group.image.records
+        case .unserved: []
         }
     }
 
     /// The records that take it out of the log.
     func tombstones(id: String) -> [GroupRecord] {
         switch self {
-        case .classic: [.metadata(of: id, nil)]
+        case .classic, .unserved: [.metadata(of: id, nil)]
         case .consumer(let group): group.image.tombstones
+        case .share(let group): group.image.tombstones
         }
     }
 
     package mutating func activate(_ step: inout GroupStep) {
         withClassic { $0.activate(&step) }
         withConsumer { $0.activate(&step) }
+        withShare { $0.activate(&step) }
     }
 
     /// From when on the retention of the group's offsets in a topic counts.
@@ -102,6 +141,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.retentionStart(topic: topic)
         case .consumer(let group): group.isSubscribed(to: topic) ? .never : .commit
+        case .share, .unserved: .never
         }
     }
 
@@ -109,7 +149,8 @@ extension CoordinatedGroup {
     func checkOffsetDeletion() throws(Refusal) {
         switch self {
         case .classic(let group): try group.checkOffsetDeletion()
-        case .consumer: break
+        case .consumer, .unserved: break
+        case .share(let group): throw refusal(of: group.id, as: "consumer")
         }
     }
 
@@ -117,6 +158,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.isSubscribed(to: topic)
         case .consumer(let group): group.isSubscribed(to: topic)
+        case .share, .unserved: false
         }
     }
 }

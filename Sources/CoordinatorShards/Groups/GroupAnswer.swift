@@ -14,6 +14,11 @@ package enum GroupAnswer: ShardAnswer {
     case deleted(GroupDeletion)
     case consumerHeartbeat(ConsumerGroupHeartbeatResponse)
     case consumerDescribed(ConsumerGroupDescribeResponse.DescribedGroup)
+    case shareHeartbeat(ShareGroupHeartbeatResponse)
+    case shareDescribed(ShareGroupDescribeResponse.DescribedGroup)
+    case sharePartitions(AssignedPartitions)
+    case shareOffsetsAltered(AlterShareGroupOffsetsResponse)
+    case shareOffsetsDeleted(DeleteShareGroupOffsetsResponse)
 }
 
 extension GroupAnswer {
@@ -31,6 +36,11 @@ extension GroupAnswer {
         case .deleted(let deletion): deletion
         case .consumerHeartbeat(let response): response
         case .consumerDescribed(let group): group
+        case .shareHeartbeat(let response): response
+        case .shareDescribed(let group): group
+        case .sharePartitions(let partitions): partitions
+        case .shareOffsetsAltered(let response): response
+        case .shareOffsetsDeleted(let response): response
         }
     }
 
@@ -50,14 +60,19 @@ extension GroupAnswer {
             return .offsetFetch(.refusal(code, group: response.groupId))
         case .offsetDelete(let response): return .offsetDelete(response.refused(with: code))
         case .described(let group): return .described(.refusal(code, group: group.groupId))
-        case .listed: return self
+        case .listed, .sharePartitions: return self
         case .deleted(let result): return .deleted(result.refused(with: code))
         case .consumerHeartbeat(let response):
-            if response.errorCode != 0 { return self }
-            return .consumerHeartbeat(
-                .refusal(Refusal(code, "The change could not be stored.")))
+            return .consumerHeartbeat(response.refused(with: code))
         case .consumerDescribed(let group):
             return .consumerDescribed(.refusal(code, group: group.groupId))
+        case .shareHeartbeat(let response): return .shareHeartbeat(response.refused(with: code))
+        case .shareDescribed(let group):
+            return .shareDescribed(.refusal(code, group: group.groupId))
+        case .shareOffsetsAltered(let response):
+            return .shareOffsetsAltered(response.refused(with: code))
+        case .shareOffsetsDeleted(let response):
+            return .shareOffsetsDeleted(response.refused(with: code))
         }
     }
 }
@@ -96,6 +111,30 @@ extension CodedAnswer {
 extension SyncGroupResponse: CodedAnswer {}
 extension HeartbeatResponse: CodedAnswer {}
 extension LeaveGroupResponse: CodedAnswer {}
+
+/// A response with an error and a message for all of it.
+package protocol ExplainedAnswer: Sendable {
+    init()
+    var errorCode: Int16 { get set }
+    var errorMessage: String? { get set }
+}
+
+extension ExplainedAnswer {
+    package static func refusal(_ refusal: Refusal) -> Self {
+        var answer = Self()
+        (answer.errorCode, answer.errorMessage) = (refusal.code.rawValue, refusal.message)
+        return answer
+    }
+
+    fileprivate func refused(with code: ErrorCode) -> Self {
+        errorCode == 0 ? .refusal(Refusal(code, "The change could not be stored.")) : self
+    }
+}
+
+extension ConsumerGroupHeartbeatResponse: ExplainedAnswer {}
+extension ShareGroupHeartbeatResponse: ExplainedAnswer {}
+extension AlterShareGroupOffsetsResponse: ExplainedAnswer {}
+extension DeleteShareGroupOffsetsResponse: ExplainedAnswer {}
 
 extension OffsetCommitResponse {
     /// With the code for every partition that had none.
@@ -148,3 +187,6 @@ extension DescribedGroup {
 extension OffsetFetchResponse.OffsetFetchResponseGroup: GroupsAnswer {}
 extension DescribeGroupsResponse.DescribedGroup: DescribedGroup {}
 extension ConsumerGroupDescribeResponse.DescribedGroup: DescribedGroup {}
+extension ShareGroupDescribeResponse.DescribedGroup: DescribedGroup {}
+extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup: DescribedGroup {
+}

@@ -12,9 +12,11 @@ package enum GroupTimer: Hashable, Sendable {
     case offsetExpiry
     /// The search for the topics of a pattern goes on.
     case patternSearch
+    /// The share coordinators have not carried out a share group's order in time.
+    case shareOperation(group: ExactString)
 }
 
-package typealias GroupEffect = ShardEffect<GroupAppend, GroupAnswer, GroupTimer, Never>
+package typealias GroupEffect = ShardEffect<GroupAppend, GroupAnswer, GroupTimer, ShareStateOrder>
 
 /// Records that belong together, and what follows when they are in the log.
 package struct GroupAppend: ShardAppend {
@@ -23,7 +25,11 @@ package struct GroupAppend: ShardAppend {
     package let transaction: TransactionalWrite?
     let purpose: Purpose
 
-    package var encodedRecords: [EncodedRecord] { GroupRecordCodec.encode(all: records) }
+    package var encodedRecords: [EncodedRecord] {
+        let encoded = GroupRecordCodec.encode(all: records)
+        guard case .unservedDeletion(_, _, let keys) = purpose else { return encoded }
+        return keys.map { EncodedRecord(key: $0, value: nil) } + encoded
+    }
 
     package enum Purpose: Sendable {
         /// Answers a request.
@@ -38,6 +44,10 @@ package struct GroupAppend: ShardAppend {
         case downgrade(group: String)
         /// Takes out an empty consumer group, for a classic member to join.
         case vacated(JoinGroupRequest, ShardCall)
+        /// Changes a share group.
+        indirect case share(ShareGroupChange)
+        /// Deletes a group that is not served. Tombstones with these keys precede the records.
+        case unservedDeletion(ShardTicket, group: String, keys: [Bytes])
         /// Nobody waits for it.
         case upkeep
     }
@@ -85,6 +95,12 @@ package struct GroupStep {
     func consumerSettings(of group: String) -> ConsumerGroupSettings {
         settings.consumer.with(configurations[ConfigResource(.group, group)] ?? .empty)
     }
+
+    func shareSettings(of group: String) -> ShareGroupSettings {
+        settings.share.with(configurations[ConfigResource(.group, group)] ?? .empty)
+    }
+
+    mutating func order(_ order: ShareStateOrder) { effects.append(.order(order)) }
 
     package mutating func append(
         _ records: [GroupRecord], _ purpose: GroupAppend.Purpose,

@@ -24,6 +24,7 @@ extension GroupShard {
     /// `OffsetCommitResponse` with one partition, which has the error of them all.
     ///
     /// The group keeps its own offset in a partition if any of these holds:
+    /// - it is a share group, which must have no offsets in this log;
     /// - it is at least as high;
     /// - it was committed no earlier than the adopted one;
     /// - an open transaction may still move it.
@@ -53,6 +54,7 @@ extension GroupShard {
     }
 
     private func keepsOwn(over adopted: AdoptedOffset, _ group: String) -> Bool {
+        if case .share? = groups[group] { return true }
         guard let known = offsets[group] else { return false }
         if known.isUnstable(adopted.partition) { return true }
         guard let own = known[adopted.partition],

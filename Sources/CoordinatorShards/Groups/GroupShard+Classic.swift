@@ -37,6 +37,7 @@ extension GroupShard {
         if !settings.sessionTimeouts.contains(request.sessionTimeoutMs) {
             return .invalidSessionTimeout
         }
+        if groups[request.groupId]?.excludesConsumers == true { return .inconsistentGroupProtocol }
         let mustExist = !request.memberId.isEmpty
         return mustExist && groups[request.groupId] == nil ? .unknownMemberId : nil
     }

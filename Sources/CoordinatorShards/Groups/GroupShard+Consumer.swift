@@ -46,7 +46,8 @@ extension GroupShard {
             return try group.heartbeat(request, from: call.client, context)
         case .classic(let group)? where !group.isEmpty:
             return try upgrade(group, request, call, context, &step)
-        case .classic, nil:
+        case let other? where other.excludesConsumers: throw other.refusal(of: id, as: "consumer")
+        default:
             if request.memberEpoch < 0 {
                 throw Refusal(.groupIdNotFound, "There is no group '\(id)'.")
             }

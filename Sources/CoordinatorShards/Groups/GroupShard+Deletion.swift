@@ -60,6 +60,10 @@ extension GroupShard {
         deletion.groupId = id
         do throws(Refusal) {
             guard let group = groups[id] else { throw .noGroup(id) }
+            if case .share(let group) = group {
+                try deleteShareGroup(group, call, &step)
+                return step.effects
+            }
             guard group.isEmpty else { throw Refusal(.nonEmptyGroup, "The group has members.") }
             // Each step is one batch, which the log has to take, however long the group's id is.
             let room = UpkeepRecords.batchBytes / UpkeepRecords.size(of: id)
@@ -68,9 +72,14 @@ extension GroupShard {
             deletion.isPartial = partitions.count == limit
             // The group itself last: were the rest lost, it could be deleted again.
             let end = deletion.isPartial ? [] : group.tombstones(id: id)
-            step.append(
-                partitions.map { .offset(of: id, $0, nil) } + end,
-                .answer(call.ticket, .deleted(deletion)))
+            var purpose = GroupAppend.Purpose.answer(call.ticket, .deleted(deletion))
+            if case .unserved(let group) = group {
+                let keys = try group.tombstones(id: id)
+                if !deletion.isPartial {
+                    purpose = .unservedDeletion(call.ticket, group: id, keys: keys)
+                }
+            }
+            step.append(partitions.map { .offset(of: id, $0, nil) } + end, purpose)
         } catch {
             deletion.errorCode = error.code.rawValue
             step.answer(call.ticket, .deleted(deletion))

@@ -48,7 +48,9 @@ extension ListGroupsRequest {
     private static let states: Set<ExactString> = [
         "empty", "preparingrebalance", "completingrebalance", "stable", "assigning", "reconciling",
     ]
-    private static let types: Set<ExactString> = ["classic", "consumer"]
+    private static let types: Set<ExactString> = [
+        "classic", "consumer", "share", "streams", "unknown",
+    ]
 
     /// With each state and type once, in small letters, as `listGroups` takes them. Of those that no group has
     /// one is left: it stands for all that match nothing.

@@ -59,10 +59,18 @@ extension GroupShard {
                 throw Refusal(.illegalGeneration, error.message)
             }
         }
-        if isConsumer != nil || generation < 0 { return }
+        if isConsumer != nil { return }
+        try checkHasOffsets(request.groupId)
+        if generation < 0 { return }
         throw Refusal(
             call.version >= 9 && !isTransactional ? .groupIdNotFound : .illegalGeneration,
             "There is no group '\(request.groupId)'.")
+    }
+
+    /// Throws for a share group: its positions are at the share coordinator.
+    func checkHasOffsets(_ id: String) throws(Refusal) {
+        guard let group = groups[id], case .share = group else { return }
+        throw group.refusal(of: id, as: "consumer")
     }
 
     private func offsetRecords(

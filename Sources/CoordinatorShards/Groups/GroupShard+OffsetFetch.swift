@@ -16,6 +16,7 @@ extension GroupShard {
     ) -> [GroupEffect] {
         var step = begin(at: call.now)
         do throws(Refusal) {
+            try checkHasOffsets(request.groupId)
             try withConsumer(request.groupId) { (group) throws(Refusal) in
                 try group.checkFetch(member: request.memberId, epoch: request.memberEpoch)
             }

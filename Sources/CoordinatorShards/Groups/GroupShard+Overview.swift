@@ -58,6 +58,8 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.members.count
         case .consumer(let group): group.image.members.count
+        case .share(let group): group.image.members.count
+        case .unserved: 0
         }
     }
 }

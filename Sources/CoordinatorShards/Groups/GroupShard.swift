@@ -22,14 +22,14 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     package typealias Append = GroupAppend
     package typealias Answer = GroupAnswer
     package typealias Timer = GroupTimer
-    package typealias Order = Never
+    package typealias Order = ShareStateOrder
     package typealias Overview = GroupOverview
 
     package static var subject: String { "groups" }
 
     package let settings: GroupSettings
     private let random: any RandomSource
-    /// Change a group by `withClassic` and `withConsumer`: what the subscript gives is a copy.
+    /// Change a group by `withClassic` and its like: what the subscript gives is a copy.
     package var groups: GroupTable
     /// By group, each of which is in `groups`. None is empty.
     package var offsets = SharedMap<ExactString, GroupOffsets>()
@@ -43,6 +43,11 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     package private(set) var topics: TopicHistory
     var expiry = OffsetExpiry()
     var searches = PatternSearches()
+    /// The highest epoch that a deleted share group had, as far as the log still shows it. New share
+    /// groups start above it, so that a leader with state of an earlier group of the id is fenced.
+    var deletedShareEpoch = GroupEpoch.joining
+    /// Collected while loading.
+    var unserved: [ExactString: UnservedGroup] = [:]
     /// The offset after the last record replayed.
     private var logEnd = Offset.zero
     package private(set) var isActive = false
@@ -88,6 +93,13 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
         try groups.update(id) { (group) throws(Failure) in try group.withConsumer(work) } ?? nil
     }
 
+    /// Works on a share group in place; nil where the id has none.
+    @discardableResult mutating func withShare<Result>(
+        _ id: String, _ work: (inout ShareGroup) -> Result
+    ) -> Result? {
+        groups.update(id) { $0.withShare(work) } ?? nil
+    }
+
     /// Drops a group of which there is neither a member nor an offset nor a record.
     mutating func forgetIfVoid(_ group: String) {
         if groups[group]?.isVoid == true && offsets[group] == nil { groups[group] = nil }
@@ -114,6 +126,7 @@ extension GroupShard {
             if groups[key.group]?.isClassic == true { forget(key.group) }
         default:
             if let group = record.consumerGroup { replayConsumer(record, of: group) }
+            if let group = record.shareGroup { replayShare(record, of: group) }
         }
     }
 
@@ -176,6 +189,7 @@ extension GroupShard {
     package mutating func activate(at now: ShardTime) -> [GroupEffect] {
         isActive = true
         topics.loadedEnd = logEnd
+        addUnservedGroups()
         var step = begin(at: now)
         for group in groups.names {
             groups.update(group) { $0.activate(&step) }
@@ -203,6 +217,10 @@ extension GroupShard {
         case .consumer(let change): carryOut(change, &step)
         case .downgrade(let group): downgraded(group, &step)
         case .vacated(let request, let call): joinClassicGroup(request, call, &step)
+        case .share(let change): carryOut(change, &step)
+        case .unservedDeletion(let ticket, let group, _):
+            forget(group)
+            step.answer(ticket, .deleted(.refusal(.noError, group: group)))
         case .upkeep: break
         }
         return step.effects
@@ -222,6 +240,9 @@ extension GroupShard {
         case .consumer(let change): refuse(change, with: code, &step)
         case .vacated(let request, let call):
             step.answer(call.ticket, .join(.refusal(code, member: request.memberId)))
+        case .share(let change): refuse(change, with: code, &step)
+        case .unservedDeletion(let ticket, let group, _):
+            step.answer(ticket, .deleted(.refusal(code, group: group)))
         case .upkeep, .downgrade: step.note(.warn, "cannot append to the offsets topic: \(code)")
         }
         return step.effects
@@ -233,8 +254,10 @@ extension GroupShard {
         case .session(let group, let member):
             withClassic(group.text) { $0.sessionTimerFired(member.text, &step) }
             consumerTimerFired(of: member.text, in: group.text, &step)
+            withShare(group.text) { $0.sessionTimerFired(of: member.text, &step) }
         case .rebalance(let group):
             withClassic(group.text) { $0.rebalanceTimerFired(&step) }
+        case .shareOperation(let group): shareOperationTimedOut(in: group.text, &step)
         case .offsetExpiry: expireOffsets(&step)
         case .patternSearch: searches.timerFired(in: cluster, &step)
         }

@@ -56,6 +56,8 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.members.metadataBytes
         case .consumer(let group): group.image.topicCount * Self.topicBytes
+        case .share(let group): group.image.byteCount
+        case .unserved: 0
         }
     }
 }

@@ -38,6 +38,8 @@ package protocol CoordinatorShard: ~Copyable, Sendable {
     ///
     /// - Parameter producer: of the transaction that the record belongs to, if it does.
     mutating func replay(_ record: Record, at offset: Offset, producer: ProducerID?)
+    /// Notes a record of a type that is not known, while loading.
+    mutating func replayUnknown(key: Bytes, isTombstone: Bool)
     /// Takes in the marker that ends a producer's transaction.
     mutating func replayEnd(of producer: ProducerID, isCommit: Bool)
     /// Everything of the log has been replayed: steps may come.
@@ -52,6 +54,10 @@ package protocol CoordinatorShard: ~Copyable, Sendable {
     mutating func refused(_ append: Append, with code: ErrorCode, now: ShardTime) -> [Effect]
     /// A timer that was set has fired.
     mutating func fired(_ timer: Timer, at now: ShardTime) -> [Effect]
+}
+
+extension CoordinatorShard where Self: ~Copyable {
+    package mutating func replayUnknown(key: Bytes, isTombstone: Bool) {}
 }
 
 /// What the driver of a shard does for it, in order.

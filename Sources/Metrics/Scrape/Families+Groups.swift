@@ -62,7 +62,7 @@ extension ScrapeSource {
     }
 
     private func countFamilies(_ survey: GroupSurvey) -> [MetricFamily] {
-        let types = ["classic", "consumer"].map { ($0, survey.count(type: $0)) }
+        let types = ["classic", "consumer", "share"].map { ($0, survey.count(type: $0)) }
         let states = ["Empty", "Assigning", "Reconciling", "Stable"].map {
             ($0.lowercased(), survey.count(type: "consumer", state: $0))
         }
@@ -80,6 +80,12 @@ extension ScrapeSource {
                 "kafka_server_group_coordinator_metrics_consumer_group_count", .gauge,
                 "Groups of the new protocol, by state.", by: "state",
                 states.map { ($0, .count($1)) }),
+            MetricFamily(
+                "kafka_server_group_coordinator_metrics_share_group_count", .gauge,
+                "Share groups, by state.", by: "state",
+                ["Empty", "Stable"].map {
+                    ($0.lowercased(), .count(survey.count(type: "share", state: $0)))
+                }),
             classic("numgroups", "Groups of the classic protocol.", types[0].1),
             classic("numoffsets", "Offsets committed, of all groups.", survey.rows.count),
         ]

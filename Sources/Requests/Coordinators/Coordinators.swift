@@ -14,6 +14,7 @@ package struct Coordinators: LeadershipObserver {
     package let shares: ShareCoordinator
     let shareStates: ShareStates
     let topicCreation: TopicCreation
+    let latestOffsets: LatestOffsets
     let markerWriter: MarkerWriter
     let verifier: TransactionVerifier
     package let markers: MarkerDelivery
@@ -51,7 +52,9 @@ package struct Coordinators: LeadershipObserver {
                 GroupShard(
                     settings: settings, random: world.random, memory: groupMemory, cluster: $0)
             },
-            handleOrder: { _, _ in })
+            handleOrder: { shareStates.carryOut($0, for: $1) })
+        latestOffsets = LatestOffsets(
+            own: configuration.nodeID, view: view, peers: directory("lag"))
         markerWriter = MarkerWriter(view: view, groups: groups, clock: world.clock)
         // Two connections: answers to markers wait for followers, and would hold up later answers.
         peers = (directory("markers"), directory("transactions"))
@@ -83,6 +86,7 @@ package struct Coordinators: LeadershipObserver {
         transactions.apply()
         peers.markers.giveUpFenced()
         peers.verifier.giveUpFenced()
+        latestOffsets.peers.giveUpFenced()
         shareStates.giveUpFenced()
         deadLetterPeers.giveUpFenced()
     }
@@ -92,6 +96,7 @@ package struct Coordinators: LeadershipObserver {
         transactions.stop()
         markers.stop()
         verifier.stop()
+        latestOffsets.stop()
         groups.stop()
         shareStates.stop()
         shares.stop()

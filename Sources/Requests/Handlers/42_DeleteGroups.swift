@@ -4,7 +4,8 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// DeleteGroups, versions 0 to 2: deletes groups without members, and all their offsets.
+/// DeleteGroups, versions 0 to 2: deletes groups without members, and all their offsets. A share
+/// group goes once the share coordinators have deleted its state.
 struct DeleteGroupsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 

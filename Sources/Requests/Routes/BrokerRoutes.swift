@@ -83,7 +83,7 @@ package enum BrokerRoutes {
         ]
         let routes =
             clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
-            + groupRoutes(coordinators.groups, view)
+            + groupRoutes(coordinators, view)
             + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
         let versions = Route(
@@ -134,8 +134,9 @@ package enum BrokerRoutes {
         ]
     }
 
-    private static func groupRoutes(_ groups: GroupCoordinator, _ view: CurrentView) -> [Route] {
-        [
+    private static func groupRoutes(_ coordinators: Coordinators, _ view: CurrentView) -> [Route] {
+        let groups = coordinators.groups
+        return [
             Route(OffsetCommitHandler(groups: groups, view: view)),
             Route(OffsetFetchHandler(groups: groups, view: view)),
             Route(JoinGroupHandler(groups: groups)),
@@ -148,6 +149,14 @@ package enum BrokerRoutes {
             Route(OffsetDeleteHandler(groups: groups, view: view)),
             Route(ConsumerGroupHeartbeatHandler(groups: groups, view: view)),
             Route(ConsumerGroupDescribeHandler(groups: groups)),
+            Route(ShareGroupHeartbeatHandler(groups: groups, view: view)),
+            Route(ShareGroupDescribeHandler(groups: groups, view: view)),
+            Route(
+                DescribeShareGroupOffsetsHandler(
+                    groups: groups, states: coordinators.shareStates,
+                    latestOffsets: coordinators.latestOffsets, view: view)),
+            Route(AlterShareGroupOffsetsHandler(groups: groups, view: view)),
+            Route(DeleteShareGroupOffsetsHandler(groups: groups, view: view)),
         ]
     }
 }

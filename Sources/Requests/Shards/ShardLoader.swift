@@ -50,7 +50,7 @@ private let contentLimit = 64 << 20
 extension ShardLoader where Shard: ~Copyable {
     /// The shard as its log has it, to the end, and active.
     ///
-    /// Records of a type that is not known here are passed over: a later release wrote them.
+    /// Of a record whose type is not known here, the shard gets only the key.
     ///
     /// - Parameter cluster: the metadata as it is now.
     package func load(_ log: Log, in cluster: MetadataImage) throws(LogReadError) -> LoadedShard<
@@ -146,7 +146,9 @@ extension ShardLoader where Shard: ~Copyable {
         guard let key = record.key else { throw DecodeError(.unexpectedNull, at: 0) }
         // In memory of its own: what a shard keeps of it must not keep the whole piece.
         let value = record.value?.detached
-        guard let known = try Shard.Record(key: key, value: value) else { return }
+        guard let known = try Shard.Record(key: key, value: value) else {
+            return shard.replayUnknown(key: key, isTombstone: value == nil)
+        }
         shard.replay(known, at: record.offset, producer: producer)
     }
 }

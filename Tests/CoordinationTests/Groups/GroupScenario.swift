@@ -14,6 +14,8 @@ final class GroupScenario: CustomStringConvertible {
     private(set) var log: [EncodedRecord] = []
     private(set) var timers: [GroupTimer: MonotonicTime] = [:]
     private(set) var answers: [ShardTicket: GroupAnswer] = [:]
+    /// Orders that nobody has carried out yet.
+    var orders: [ShareStateOrder] = []
     /// How often a timer was set, in all.
     private(set) var timersSet = 0
     /// What the log says to an append, if it takes none.
@@ -59,7 +61,7 @@ final class GroupScenario: CustomStringConvertible {
                 }
                 appendsBeforeRefusal = max(0, appendsBeforeRefusal - 1)
                 let base = Offset(Int64(log.count))
-                log += append.records.map(GroupRecordCodec.encode)
+                log += append.encodedRecords
                 carryOut(shard.appended(append, at: base, now: now))
             case .answer(let ticket, let answer):
                 #expect(answers[ticket] == nil, "a request was answered twice")
@@ -68,6 +70,7 @@ final class GroupScenario: CustomStringConvertible {
                 timers[timer] = time
                 timersSet += 1
             case .cancelTimer(let timer): timers[timer] = nil
+            case .order(let order): orders.append(order)
             case .note: break
             }
         }
@@ -94,8 +97,11 @@ final class GroupScenario: CustomStringConvertible {
     func reader() throws -> GroupShard {
         var shard = GroupShard(settings: settings, random: random, cluster: shard.cluster)
         for (index, entry) in log.enumerated() {
-            let record = try #require(try GroupRecord(key: entry.key, value: entry.value))
-            shard.replay(record, at: Offset(Int64(index)))
+            if let record = try GroupRecord(key: entry.key, value: entry.value) {
+                shard.replay(record, at: Offset(Int64(index)))
+            } else {
+                shard.replayUnknown(key: entry.key, isTombstone: entry.value == nil)
+            }
         }
         return shard
     }
@@ -110,10 +116,16 @@ final class GroupScenario: CustomStringConvertible {
         try restart()
     }
 
+    /// Goes on from these records, whatever their types.
+    func load(encoded records: [EncodedRecord]) throws {
+        log = records
+        try restart()
+    }
+
     /// The coordinator dies and another one takes over from its log.
     func restart() throws {
         shard = try reader()
-        timers = [:]
+        (timers, orders) = ([:], [])
         carryOut(shard.activate(at: now))
     }
 

@@ -29,21 +29,10 @@ extension ConsumerGroup {
         entry.clientHost = member.profile.client.host
         entry.subscribedTopicNames = member.profile.subscription.topics
         entry.subscribedTopicRegex = member.profile.subscription.pattern
-        entry.assignment = .init(member.state.assigned, cluster)
-        entry.targetAssignment = .init(image.target(of: member.id).partitions, cluster)
+        entry.assignment.topicPartitions = member.state.assigned.named(in: cluster)
+        let target = image.target(of: member.id).partitions
+        entry.targetAssignment.topicPartitions = target.named(in: cluster)
         entry.memberType = member.isClassic ? 0 : 1
         return entry
-    }
-}
-
-extension ConsumerGroupDescribeResponse.Assignment {
-    fileprivate init(_ partitions: AssignedPartitions, _ cluster: MetadataImage) {
-        self.init()
-        topicPartitions = partitions.topics.compactMap { topic in
-            guard let name = cluster.topic(topic.id)?.name else { return nil }
-            var entry = ConsumerGroupDescribeResponse.TopicPartitions(topic)
-            entry.topicName = name
-            return entry
-        }
     }
 }

@@ -190,15 +190,15 @@ extension ConsumerGroupHeartbeatRequest {
 
     /// Throws for a request that no group could answer.
     package func check(version: Int16, assignors: [ServerAssignor]) throws(Refusal) {
-        try Self.check(groupId, "GroupId")
-        try Self.check(instanceId, "InstanceId")
-        try Self.check(rackId, "RackId")
+        try checkHeartbeatField(groupId, "GroupId")
+        try checkHeartbeatField(instanceId, "InstanceId")
+        try checkHeartbeatField(rackId, "RackId")
         // From version 1 on the client makes its member id, also for its first request (KIP-1082).
-        try Self.check(memberId, "MemberId", mayBeEmpty: version == 0 && memberEpoch == 0)
+        try checkHeartbeatField(memberId, "MemberId", mayBeEmpty: version == 0 && memberEpoch == 0)
         for name in subscribedTopicNames ?? [] {
-            try Self.check(name, "SubscribedTopicNames", mayBeEmpty: true)
+            try checkHeartbeatField(name, "SubscribedTopicNames", mayBeEmpty: true)
         }
-        try Self.check(subscribedTopicRegex, "SubscribedTopicRegex", mayBeEmpty: true)
+        try checkHeartbeatField(subscribedTopicRegex, "SubscribedTopicRegex", mayBeEmpty: true)
         switch memberEpoch {
         case 0: try checkJoin()
         case 1..., -1: break
@@ -227,14 +227,14 @@ extension ConsumerGroupHeartbeatRequest {
                     + "(re-)joining.")
         }
     }
+}
 
-    private static func check(
-        _ text: String?, _ name: String, mayBeEmpty: Bool = false
-    ) throws(Refusal) {
-        guard let text else { return }
-        if text.isEmpty && !mayBeEmpty { throw .invalidRequest("\(name) can't be empty.") }
-        if !text.fitsRecord { throw .invalidRequest("\(name) has more than 32,767 bytes.") }
-    }
+/// Throws for a text that is empty, or too long for a record.
+func checkHeartbeatField(_ text: String?, _ name: String, mayBeEmpty: Bool = false) throws(Refusal)
+{
+    guard let text else { return }
+    if text.isEmpty && !mayBeEmpty { throw .invalidRequest("\(name) can't be empty.") }
+    if !text.fitsRecord { throw .invalidRequest("\(name) has more than 32,767 bytes.") }
 }
 
 extension Refusal {
@@ -247,14 +247,5 @@ extension ConsumerGroupHeartbeatResponse.Assignment {
     init(_ partitions: AssignedPartitions) {
         self.init()
         topicPartitions = partitions.topics.map { .init($0) }
-    }
-}
-
-extension ConsumerGroupHeartbeatResponse {
-    package static func refusal(_ refusal: Refusal) -> ConsumerGroupHeartbeatResponse {
-        var response = ConsumerGroupHeartbeatResponse()
-        response.errorCode = refusal.code.rawValue
-        response.errorMessage = refusal.message
-        return response
     }
 }

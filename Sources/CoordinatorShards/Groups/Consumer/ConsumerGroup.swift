@@ -92,22 +92,4 @@ package struct ConsumerTopicCheck: Sendable {
     var searches: [String] = []
 }
 
-/// A decision in the making: the group as it will be when the records so far are replayed.
-package struct ConsumerDraft {
-    package private(set) var image: ConsumerGroupImage
-    package private(set) var records: [GroupRecord] = []
-
-    init(_ image: ConsumerGroupImage) { self.image = image }
-
-    package mutating func write(_ record: GroupRecord) {
-        image.replay(record)
-        records.append(record)
-    }
-
-    package mutating func write(_ records: [GroupRecord]) {
-        for record in records { write(record) }
-    }
-
-    /// Spares the copy that a change of the image costs where nothing is asked of it any more.
-    mutating func writeLast(_ record: GroupRecord) { records.append(record) }
-}
+package typealias ConsumerDraft = GroupDraft<ConsumerGroupImage>

@@ -5,7 +5,7 @@ package import ApusWireProtocol
 ///
 /// Invariants: a static id names a member of that instance; `owners` says for each partition that a
 /// member holds who that is; `classicCount` and `subscriptions` count the members.
-package struct ConsumerGroupImage: Equatable, Sendable {
+package struct ConsumerGroupImage: GroupImage, Equatable, Sendable {
     /// What the group went by when it last looked at a topic.
     package struct KnownTopic: Equatable, Sendable {
         package let id: TopicID

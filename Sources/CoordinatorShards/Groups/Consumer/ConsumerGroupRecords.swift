@@ -51,25 +51,25 @@ extension GroupRecord {
 // MARK: Keys
 
 /// The key of a record about a whole group.
-private protocol GroupKey {
+protocol GroupKey {
     init()
     var groupId: String { get set }
 }
 
 extension GroupKey {
-    fileprivate init(of group: String) {
+    init(of group: String) {
         self.init()
         groupId = group
     }
 }
 
 /// The key of a record about a member.
-private protocol MemberKey: GroupKey {
+protocol MemberKey: GroupKey {
     var memberId: String { get set }
 }
 
 extension MemberKey {
-    fileprivate init(of group: String, member: String) {
+    init(of group: String, member: String) {
         self.init(of: group)
         memberId = member
     }

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
 
@@ -10,9 +11,20 @@ protocol PartitionList {
 
 extension ConsumerGroupHeartbeatRequest.TopicPartitions: PartitionList {}
 extension ConsumerGroupHeartbeatResponse.TopicPartitions: PartitionList {}
-extension ConsumerGroupDescribeResponse.TopicPartitions: PartitionList {}
 extension ConsumerGroupTargetAssignmentMemberValue.TopicPartition: PartitionList {}
 extension ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions: PartitionList {}
+extension ShareGroupHeartbeatResponse.TopicPartitions: PartitionList {}
+extension ShareGroupTargetAssignmentMemberValue.TopicPartition: PartitionList {}
+extension ShareGroupCurrentMemberAssignmentValue.TopicPartitions: PartitionList {}
+extension ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo: PartitionList {}
+
+/// The same with the topic's name, for operators.
+protocol NamedPartitionList: PartitionList {
+    var topicName: String { get set }
+}
+
+extension ConsumerGroupDescribeResponse.TopicPartitions: NamedPartitionList {}
+extension ShareGroupDescribeResponse.TopicPartitions: NamedPartitionList {}
 
 extension PartitionList {
     init(_ topic: AssignedPartitions.Topic) {
@@ -25,5 +37,15 @@ extension PartitionList {
 extension AssignedPartitions {
     init(_ lists: [some PartitionList]) {
         self.init(lists.lazy.map { ($0.topicId, $0.partitions.map { PartitionIndex($0) }) })
+    }
+
+    /// Deleted topics are left out.
+    func named<List: NamedPartitionList>(in cluster: MetadataImage) -> [List] {
+        topics.compactMap { topic in
+            guard let name = cluster.topic(topic.id)?.name else { return nil }
+            var entry = List(topic)
+            entry.topicName = name
+            return entry
+        }
     }
 }
