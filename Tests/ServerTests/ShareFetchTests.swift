@@ -187,6 +187,79 @@ import Testing
         #expect(try queue.worker("2").fetch().acquired == ["1-2×1"])
     }
 
+    @Test("by_duration starts at the first record that is recent enough")
+    func byDuration() throws {
+        let queue = try Queue(start: -1)
+        try queue.set("share.auto.offset.reset", "by_duration:PT1H")
+        let earlier = Timestamp(PosixClock().wall().rawValue - 7_200_000)
+        #expect(try queue.admin.produce("t", batch(["old"], timestamp: earlier)).errorCode == 0)
+        try queue.produce(["new"])
+        #expect(try queue.worker("1").fetch().acquired == ["1-1×1"])
+    }
+
+    @Test("damaged records are neither acquired nor sent")
+    func damage() throws {
+        let queue = try Queue([["a"], ["b"], ["c"]], ["log.check.interval.ms=-1"])
+        let position = try 2 * batch(["a"]).count - 2
+        try queue.fixture.restart { path in
+            let file = try PosixFileSystem().open("\(path)/t-0/00000000000000000000.log", .readWrite)
+            try file.write(Bytes([file.read(count: 1, at: position)[0] ^ 1]), at: position)
+        }
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-0×1"])
+        let response = try worker.fetch()
+        #expect(response.onlyPartition?.errorCode == ErrorCode.corruptMessage.rawValue)
+        #expect(response.acquired == [])
+    }
+
+    @Test("metrics count sessions and acknowledgements, and a share partition goes with its last session")
+    func metrics() throws {
+        let queue = try Queue([["a", "b", "c"]], ["metrics.listener=127.0.0.1:0"])
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-2×1"])
+        #expect(try worker.acknowledge(0...2, as: [1, 1, 3]) == .noError)
+        func shown() throws -> [Double?] {
+            let (scrape, prefix) = (try queue.fixture.scrape(), "kafka_server_share_")
+            return [scrape[prefix + "sessions"], scrape[prefix + "partitions"]]
+                + ["accept", "reject"].map { scrape[prefix + "acknowledgements_total", ["type": $0]] }
+        }
+        try eventually { try shown() == [1, 1, 2, 1] }
+        worker.client.reset()
+        try eventually { try shown() == [0, 0, 2, 1] }
+    }
+
+    @Test("a follower names the leader, and the next leader lends only what was not accepted")
+    func leaderChange() throws {
+        let cluster = try ClusterFixture(of: 3, Self.settings)
+        try cluster.start([1, 2, 3])
+        let leader = try cluster.fill("t", ["a", "b"])
+        let topic = try ShareWorker.initialize(
+            "t", at: 0, through: cluster.connect(to: leader), connect: cluster.connect(to:))
+        let first = ShareWorker("1", try cluster.connect(to: leader), topic: topic)
+        #expect(try first.fetch().acquired == ["0-1×1"])
+        try eventually { try first.acknowledge(0...0) == .noError }
+
+        let follower = leader % 3 + 1
+        func fetch(from node: Int) throws -> ShareFetchResponse {
+            try ShareWorker("2", cluster.connect(to: node), topic: topic).fetch()
+        }
+        try eventually {
+            let response = try fetch(from: follower)
+            return response.onlyPartition?.currentLeader.leaderId == Int32(leader)
+                && response.nodeEndpoints.map(\.nodeId) == [Int32(leader)]
+        }
+        try eventually {
+            try cluster.connect(to: follower).partitions(of: "__share_group_state").first?.isrNodes.count == 3
+        }
+        cluster.stop(leader)
+        var acquired: [String] = []
+        try eventually {
+            acquired = try (1...3).filter { $0 != leader }.flatMap { try fetch(from: $0).acquired }
+            return !acquired.isEmpty
+        }
+        #expect(acquired == ["1-1×1"])
+    }
+
     @Test("the start offset follows the log's start")
     func deletedRecords() throws {
         let queue = try Queue([["a", "b", "c"]])

@@ -80,20 +80,25 @@ final class ShareWorker {
 
     /// Initializes the state of partition 0, as the group's coordinator would.
     static func initialize(
-        _ name: String, at start: Int64, stateEpoch: Int32 = 1, through admin: TestClient
+        _ name: String, at start: Int64, stateEpoch: Int32 = 1, through admin: TestClient,
+        connect: ((Int) throws -> TestClient)? = nil
     ) throws -> TopicID {
         var metadata = MetadataRequest()
         metadata.topics = nil
         let topic = try #require(try admin.call(metadata).topics.first { $0.name == name }).topicId
         var find = FindCoordinatorRequest()
         (find.keyType, find.coordinatorKeys) = (2, ["g:\(topic):0"])
-        try eventually { try admin.call(find).coordinators.first?.errorCode == 0 }
         var request = InitializeShareGroupStateRequest()
         (request.groupId, request.topics) = ("g", [.init()])
         (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
         request.topics[0].partitions[0].stateEpoch = stateEpoch
         request.topics[0].partitions[0].startOffset = start
-        try eventually { try admin.call(request).results[0].partitions[0].errorCode == 0 }
+        try eventually {
+            let found = try admin.call(find).coordinators[0]
+            guard found.errorCode == 0 else { return false }
+            let coordinator = try connect?(Int(found.nodeId)) ?? admin
+            return try coordinator.call(request).results[0].partitions[0].errorCode == 0
+        }
         return topic
     }
 }

@@ -18,6 +18,7 @@ final class SharePartitionFixture {
     private(set) var now = MonotonicTime(nanoseconds: 0)
     /// What `share.auto.offset.reset` resolves to.
     var resetOffset = Offset.zero
+    var readError: ErrorCode?
     private(set) var write: SharePartitionState?
     private(set) var writeCount = 0
     private(set) var letters: [SharePartition.Undeliverable]?
@@ -46,7 +47,9 @@ final class SharePartitionFixture {
         input(&machine)
         for effect in machine.takeEffects(at: now) {
             switch effect {
-            case .read: step { $0.didRead(.success(stored), at: now) }
+            case .read:
+                let result = readError.map { Result.failure(Refusal($0, "")) } ?? .success(stored)
+                step { $0.didRead(result, at: now) }
             case .chooseStart: step { $0.didChooseStart(resetOffset, at: now) }
             case .write(let change):
                 precondition(write == nil, "two writes at a time")

@@ -162,7 +162,7 @@ import Testing
 
     // MARK: The share coordinator
 
-    @Test("a failed write is repeated, and nothing is lent until then", arguments: [false, true])
+    @Test("a failed write is repeated, and no new record is lent until then", arguments: [false, true])
     func failedWrite(isCommitted: Bool) {
         let share = Fixture([0...4, 5...9])
         share.fetch(5)
@@ -175,6 +175,19 @@ import Testing
         share.finishWrite()
         #expect(retry.code == .noError && share.stored.startOffset == Offset(5))
         #expect(share.fetch() == ["5-9×1"])
+    }
+
+    @Test("released records are lent while writes fail, so that a state that is too long can shrink")
+    func shrinking() {
+        let share = Fixture([0...2, 3...5])
+        share.fetch(3)
+        share.acknowledge(0...2, .release, .accept, .release)
+        share.finishWrite(.coordinatorNotAvailable)
+        #expect(share.fetch(1) == ["0-0×2", "2-2×2"])
+        share.acknowledge(0...0, .accept)
+        share.acknowledge(2...2, .accept)
+        share.wait(50)
+        #expect(share.write?.ranges == [] && share.write?.startOffset == Offset(3))
     }
 
     @Test("a fenced write discards the state, which the next fetch loads again")
@@ -238,6 +251,15 @@ import Testing
         share.step { $0.settings.deadLetterTopic = nil }
         share.finishWrites()
         #expect(share.lag == 0)
+    }
+
+    @Test("letters are no longer retried when the group's state has been deleted")
+    func lettersOfDeletedGroup() {
+        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) { $0.deadLetterTopic = "dlq.t" }
+        share.fetch()
+        share.readError = .invalidRequest
+        share.finishLetters(failed: true)
+        #expect(share.machine.isIdle)
     }
 
     // MARK: Mistakes that Kafka has made

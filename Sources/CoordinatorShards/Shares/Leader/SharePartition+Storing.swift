@@ -49,7 +49,7 @@ extension SharePartition {
         case .choosing: effects.append(.chooseStart(settings.offsetReset))
         case .active where hasUnwrittenChanges: effects.append(.write(takeChange()))
         case .active where needsCheck: effects.append(.read)
-        // Lending resumes only after a success, even if the failed write had nothing new.
+        // New records are lent only after a success, even if the failed write had nothing new.
         case .active where storing.isFailing: effects.append(.write(takeChange()))
         case .active, .unloaded, .refused: return
         }
@@ -162,7 +162,8 @@ extension SharePartition {
         _ letters: [Undeliverable], failed: Bool, at now: MonotonicTime
     ) {
         lettering.finish(failed: failed, at: now)
-        if failed { return }
+        // Retries write no state, so only a read would show that the group has been deleted.
+        if failed { return needsCheck = phase == .active }
         // The state may have been replaced meanwhile.
         let spans = letters.filter { $0.last.rawValue < window.end }.map {
             ShareWindow.Span(first: $0.first.rawValue, last: $0.last.rawValue, change: ())

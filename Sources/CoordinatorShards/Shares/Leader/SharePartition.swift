@@ -105,13 +105,16 @@ package struct SharePartition: Sendable {
         self.settings = settings
     }
 
-    /// Where a fetch reads; nil while nothing can be lent. Nothing is lent before the first start offset is
-    /// stored, or while writes fail: the next leader would skip those records, or lend them all again.
+    /// Where a fetch reads; nil while nothing can be lent.
+    ///
+    /// - Nothing is lent before the first start offset is stored: the next leader would choose a later one.
+    /// - While writes fail, a fetch starts only inside the window. Finishing those records shortens the state,
+    ///   which a share coordinator that is out of memory waits for.
     package var nextOffset: Offset? {
-        guard phase == .active, storedStart != .none, !needsCheck, !storing.isFailing else {
-            return nil
-        }
-        return window.nextAvailable(settings).map { Offset($0) }
+        guard phase == .active, storedStart != .none, !needsCheck,
+            let offset = window.nextAvailable(settings), !storing.isFailing || offset < window.end
+        else { return nil }
+        return Offset(offset)
     }
 
     /// Whether nothing would be lost if the share partition were unloaded.
