@@ -202,7 +202,8 @@ import Testing
         let queue = try Queue([["a"], ["b"], ["c"]], ["log.check.interval.ms=-1"])
         let position = try 2 * batch(["a"]).count - 2
         try queue.fixture.restart { path in
-            let file = try PosixFileSystem().open("\(path)/t-0/00000000000000000000.log", .readWrite)
+            let file = try PosixFileSystem().open(
+                "\(path)/t-0/00000000000000000000.log", .readWrite)
             try file.write(Bytes([file.read(count: 1, at: position)[0] ^ 1]), at: position)
         }
         let worker = try queue.worker("1")
@@ -212,7 +213,9 @@ import Testing
         #expect(response.acquired == [])
     }
 
-    @Test("metrics count sessions and acknowledgements, and a share partition goes with its last session")
+    @Test(
+        "metrics count sessions and acknowledgements, and a share partition goes with its last session"
+    )
     func metrics() throws {
         let queue = try Queue([["a", "b", "c"]], ["metrics.listener=127.0.0.1:0"])
         let worker = try queue.worker("1")
@@ -221,7 +224,9 @@ import Testing
         func shown() throws -> [Double?] {
             let (scrape, prefix) = (try queue.fixture.scrape(), "kafka_server_share_")
             return [scrape[prefix + "sessions"], scrape[prefix + "partitions"]]
-                + ["accept", "reject"].map { scrape[prefix + "acknowledgements_total", ["type": $0]] }
+                + ["accept", "reject"].map {
+                    scrape[prefix + "acknowledgements_total", ["type": $0]]
+                }
         }
         try eventually { try shown() == [1, 1, 2, 1] }
         worker.client.reset()
@@ -249,7 +254,8 @@ import Testing
                 && response.nodeEndpoints.map(\.nodeId) == [Int32(leader)]
         }
         try eventually {
-            try cluster.connect(to: follower).partitions(of: "__share_group_state").first?.isrNodes.count == 3
+            try cluster.connect(to: follower).partitions(of: "__share_group_state").first?.isrNodes
+                .count == 3
         }
         cluster.stop(leader)
         var acquired: [String] = []

@@ -162,7 +162,9 @@ import Testing
 
     // MARK: The share coordinator
 
-    @Test("a failed write is repeated, and no new record is lent until then", arguments: [false, true])
+    @Test(
+        "a failed write is repeated, and no new record is lent until then",
+        arguments: [false, true])
     func failedWrite(isCommitted: Bool) {
         let share = Fixture([0...4, 5...9])
         share.fetch(5)
@@ -177,7 +179,8 @@ import Testing
         #expect(share.fetch() == ["5-9×1"])
     }
 
-    @Test("released records are lent while writes fail, so that a state that is too long can shrink")
+    @Test(
+        "released records are lent while writes fail, so that a state that is too long can shrink")
     func shrinking() {
         let share = Fixture([0...2, 3...5])
         share.fetch(3)
@@ -255,7 +258,9 @@ import Testing
 
     @Test("letters are no longer retried when the group's state has been deleted")
     func lettersOfDeletedGroup() {
-        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) { $0.deadLetterTopic = "dlq.t" }
+        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) {
+            $0.deadLetterTopic = "dlq.t"
+        }
         share.fetch()
         share.readError = .invalidRequest
         share.finishLetters(failed: true)

@@ -163,7 +163,10 @@ extension SharePartition {
     ) {
         lettering.finish(failed: failed, at: now)
         // Retries write no state, so only a read would show that the group has been deleted.
-        if failed { return needsCheck = phase == .active }
+        if failed {
+            needsCheck = phase == .active
+            return
+        }
         // The state may have been replaced meanwhile.
         let spans = letters.filter { $0.last.rawValue < window.end }.map {
             ShareWindow.Span(first: $0.first.rawValue, last: $0.last.rawValue, change: ())
