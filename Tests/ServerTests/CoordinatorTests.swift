@@ -70,7 +70,7 @@ struct CoordinatorTests {
         #expect(try find(1, version: 6).coordinators.map(\.nodeId) == [1])
         #expect(try client.partitions(of: "__transaction_state").count == 2)
         #expect(
-            try find(2, version: 6).coordinators.map(\.errorCode)
+            try find(3, version: 6).coordinators.map(\.errorCode)
                 == [ErrorCode.invalidRequest.rawValue])
     }
 

@@ -104,10 +104,11 @@ final class ShareStates: Sendable {
         }
     }
 
+    /// The ranges of `change` may be in any order.
     func write(
         _ key: SharePartitionKey, _ change: SharePartitionState, _ done: @escaping Done<Void>
     ) {
-        enqueue(.write(change), key) { done($0.map { _ in }) }
+        enqueue(.write(change.normalized), key) { done($0.map { _ in }) }
     }
 
     /// Succeeds too if there is no state, or no topic.

@@ -84,7 +84,7 @@ extension SharePartitionState {
         stateEpoch: 0, leaderEpoch: .zero, startOffset: .none)
 
     /// With its ranges in order, without overlap, and cut at the start offset.
-    var normalized: SharePartitionState {
+    package var normalized: SharePartitionState {
         var state = self
         state.ranges = []
         state.merge(self)
