@@ -164,15 +164,21 @@ import Testing
     @Test("a topic that is deleted during a fetch gives the partition's error (KAFKA-20533)")
     func deletedTopic() throws {
         let queue = try Queue()
-        let receive = try queue.worker("1").park()
+        let worker = try queue.worker("1")
+        let receive = try worker.park()
         var request = DeleteTopicsRequest()
         request.topics = [.init()]
         request.topics[0].name = "t"
         #expect(try queue.admin.call(request).responses[0].errorCode == 0)
-        let response = try receive()
-        let code = ErrorCode(rawValue: response.onlyPartition?.errorCode ?? 0)
-        #expect(
-            response.errorCode == 0 && [.unknownTopicOrPartition, .unknownTopicId].contains(code))
+        // A fetch that arrives after the replica has retired, but before the new view, finds no leader.
+        let expected: [ErrorCode] = [
+            .unknownTopicOrPartition, .unknownTopicId, .notLeaderOrFollower,
+        ]
+        let code = try #require(try receive().onlyPartition).errorCode
+        #expect(expected.map(\.rawValue).contains(code))
+        try eventually {
+            try worker.fetch().onlyPartition?.errorCode == ErrorCode.unknownTopicId.rawValue
+        }
     }
 
     @Test("the offset reset is stored at once, and altered offsets are not served from memory")

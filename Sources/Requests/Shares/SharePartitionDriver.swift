@@ -18,6 +18,8 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         /// The machine's settings are from this view.
         var view: ClusterView
         var sessionCount = 0
+        /// What requests are told once it has ended.
+        var ending = SharePartitionDriver.ended
     }
 
     let key: SharePartitionKey
@@ -89,7 +91,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     ) {
         do throws(Refusal) {
             try state.withLock { (state) throws(Refusal) in
-                if hasEnded { throw Self.ended }
+                if hasEnded { throw state.ending }
                 refreshSettings(&state)
                 try state.machine.acknowledge(
                     acknowledgements, by: member, at: context.world.clock.monotonic(), reply: reply)
@@ -120,7 +122,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             if isLast { cleanUp() }
         }
         return try state.withLock { (state) throws(Refusal) in
-            if hasEnded { throw Self.ended }
+            if hasEnded { throw state.ending }
             refreshSettings(&state)
             let now = context.world.clock.monotonic()
             defer {
@@ -137,6 +139,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     func end(_ refusal: Refusal = ended) {
         let effects = state.withLock { state -> [SharePartition.Effect]? in
             if isEnded.exchange(true, ordering: .relaxed) { return nil }
+            state.ending = refusal
             state.machine.unload(refusal)
             return state.machine.takeEffects(at: context.world.clock.monotonic())
         }
