@@ -149,8 +149,9 @@ internal import Testing
     @Test("a file saved on Windows is read, and a setting without effect is a note")
     func savedFile() throws {
         let findings = try findings(ofFile: "\u{feff}node.id=1\r\nnum.io.threads=8\r\n")
-        #expect(
-            lines(findings) == ["note: Kafka settings that have no effect here: num.io.threads"])
+        #expect(findings.map(\.severity) == [.note])
+        let problem = try #require(findings.first).problem
+        #expect(problem.hasSuffix("/s: Kafka settings that have no effect here: num.io.threads"))
     }
 
     @Test("a running cluster is asked, and only a blocker fails the command")

@@ -95,7 +95,12 @@ struct Registration: Sendable {
                     return done(
                         .failure(.metadata("\(text): stop it, or give this one another id")))
                 }
-                if refused == nil {
+                // Kafka's controllers keep the session of a process that has stopped.
+                let isOwn = member.feed.image.broker(node)?.directories
+                    .contains(where: storage.directoryIDs.contains)
+                if refused == nil, isOwn == true {
+                    storage.world.log(.info, "waiting for the session of the last process to end")
+                } else if refused == nil {
                     storage.world.log(.warn, "\(text); this one waits for the end of its session")
                 }
                 after(Self.successionPause) { register(survey, done, refused: since, then: next) }

@@ -20,7 +20,8 @@ extension MigrationSurvey {
             findings.append(
                 .blocker(
                     .feature, "the cluster is at share.version \(shares), and Kafka 4.3 supports 1",
-                    "Lower it with 'apus feature downgrade share.version=1'."))
+                    "Lower it with 'apus feature downgrade share.version=1', then wait until every node "
+                        + "has written a metadata snapshot."))
         }
         let version = MetadataVersion(rawValue: level(of: MetadataVersion.featureName))
         findings.append(

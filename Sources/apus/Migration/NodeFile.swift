@@ -13,20 +13,21 @@ struct NodeFile {
         let id = properties.last { ["node.id", "broker.id"].contains($0.key) }
         node = id.flatMap { Int32(ConfigurationText.trim($0.value)) }.map { BrokerID($0) }
         let logins = ListenerLogins(properties, shell.javaOptions, shell.files)
+        let located = { (line: String) in line.hasPrefix(path) ? line : "\(path): \(line)" }
         var problems = syntax
         do {
             let (configuration, warnings) = try ConfigurationLoader.load(
                 properties + logins.settings, hostName: PosixProcess.hostName() ?? "localhost",
                 files: shell.files)
             findings = (logins.problems + warnings).map {
-                .note(.file, $0, "Apus starts with this warning. Check that you can do without it.")
+                .note(.file, located($0), "Apus starts with this warning. Check that it is harmless.")
             }
             checkKeyStores(of: configuration, path, shell.files)
         } catch {
             problems += logins.problems + error.lines
         }
         findings += problems.map {
-            .blocker(.file, $0, "Apus would not start. Change the file, then check it again.")
+            .blocker(.file, located($0), "Apus would not start. Change the file, then check it again.")
         }
         for property in properties where !ConfigurationText.trim(property.value).isEmpty {
             if let finding = MigrationFinding.delegationTokens(.file, property.key) {
