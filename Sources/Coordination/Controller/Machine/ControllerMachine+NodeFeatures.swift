@@ -40,7 +40,7 @@ extension ControllerMachine {
         let initial = FeatureLevel(name: SupportedFeatures.shares.name, level: 1)
         let isUnused =
             image.features[initial.name] == initial.level
-            && image.topic(named: "__share_group_state") == nil
+            && image.topic(named: CoordinatorTopic.shareStates) == nil
         return isUnused ? initial : nil
     }
 }
