@@ -71,7 +71,9 @@ import Testing
     func usedShareGroups() throws {
         var used = try cluster(with: "share.version")
         try join(0, with: SupportedFeatures.all, in: &used)
-        try #require(used.errorOfCreating(Scenario.topic("__share_group_state")) == 0)
+        var request = CreateTopicsRequest()
+        request.topics = [Scenario.topic(CoordinatorTopic.shareStates)]
+        used.commit(used.machine.createTopics(request, used.context, isOfBroker: true))
         #expect(try join(1, with: older, in: &used) == .unsupportedVersion)
         #expect(SupportedFeatures.hasShareGroups(used.image))
         var raised = try cluster(with: "share.version", at: 2)

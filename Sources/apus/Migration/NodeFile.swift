@@ -20,14 +20,16 @@ struct NodeFile {
                 properties + logins.settings, hostName: PosixProcess.hostName() ?? "localhost",
                 files: shell.files)
             findings = (logins.problems + warnings).map {
-                .note(.file, located($0), "Apus starts with this warning. Check that it is harmless.")
+                .note(
+                    .file, located($0), "Apus starts with this warning. Check that it is harmless.")
             }
             checkKeyStores(of: configuration, path, shell.files)
         } catch {
             problems += logins.problems + error.lines
         }
         findings += problems.map {
-            .blocker(.file, located($0), "Apus would not start. Change the file, then check it again.")
+            .blocker(
+                .file, located($0), "Apus would not start. Change the file, then check it again.")
         }
         for property in properties where !ConfigurationText.trim(property.value).isEmpty {
             if let finding = MigrationFinding.delegationTokens(.file, property.key) {
