@@ -34,6 +34,21 @@ struct ShareAdministrationTests {
         #expect(a.assigned.count == 3 && world.groups.orders.isEmpty)
     }
 
+    @Test("what a request names twice is changed once")
+    func repeats() throws {
+        let world = try ConsumerScenario(topics: [("t", 1)])
+        var request = AlterShareGroupOffsetsRequest()
+        (request.groupId, request.topics) = ("g", [.init()])
+        (request.topics[0].topicName, request.topics[0].partitions) = ("t", [.init(), .init()])
+        request.topics[0].partitions[1].startOffset = 9
+        let altered = world.groups.submit(version: 0) { $0.alterShareGroupOffsets(request, $1) }
+        #expect(world.finishOrders().map(\.startOffsets) == [[0]])
+        #expect(world.errors(of: altered) == [.noError, .invalidRequest])
+        let deleted = world.deleteOffsets(in: ["t", "t"])
+        world.finishOrders()
+        #expect(world.errors(of: deleted) == [.noError])
+    }
+
     @Test("an alteration that fails or is interrupted does not reset the partition later")
     func interruptedAlteration() throws {
         let world = try ConsumerScenario(topics: [("t", 2)])

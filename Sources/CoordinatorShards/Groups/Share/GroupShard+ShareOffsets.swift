@@ -59,9 +59,10 @@ extension GroupShard {
             let group = try shareGroup(request.groupId, creates: false).group
             try group.checkAdministration()
             var response = DeleteShareGroupOffsetsResponse()
-            response.responses = request.topics.messages { result, asked in
-                result.topicName = asked.topicName
-                result.topicId = cluster.topicIDs[asked.topicName] ?? .zero
+            var seen: Set<ExactString> = []
+            let names = request.topics.map(\.topicName).filter { seen.insert($0).inserted }
+            response.responses = names.messages { result, name in
+                (result.topicName, result.topicId) = (name, cluster.topicIDs[name] ?? .zero)
                 if group.image.partitions.has(result.topicId) { return }
                 result.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
                 result.errorMessage = "The group has no offsets in this topic."
@@ -111,8 +112,8 @@ extension GroupShard {
             draft.records, .share(ShareGroupChange(group: order.group, operation: operation)))
     }
 
-    /// The valid offsets of a request, and its response if all of them can be stored. Of several
-    /// offsets for one partition, the last counts.
+    /// The valid offsets of a request, and its response if all of them can be stored. A partition
+    /// that is named again is refused there.
     private func startOffsets(in request: AlterShareGroupOffsetsRequest) -> (
         AlterShareGroupOffsetsResponse, [TopicID: [PartitionIndex: Offset]]
     ) {
@@ -132,8 +133,13 @@ extension GroupShard {
                     part.errorMessage = "The start offset is below -1."
                     return
                 }
-                offsets[topic.id, default: [:]][PartitionIndex(wish.partitionIndex)] = Offset(
-                    wish.startOffset)
+                let index = PartitionIndex(wish.partitionIndex)
+                guard offsets[topic.id]?[index] == nil else {
+                    part.errorCode = ErrorCode.invalidRequest.rawValue
+                    part.errorMessage = "The partition is named twice."
+                    return
+                }
+                offsets[topic.id, default: [:]][index] = Offset(wish.startOffset)
             }
         }
         return (response, offsets)
