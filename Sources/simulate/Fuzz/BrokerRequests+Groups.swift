@@ -5,7 +5,7 @@ extension BrokerRequests {
     private static let group = "group"
 
     /// Requests of a group's members, of consumers without a group, and of operators.
-    var groups: [any RequestMessage] { membership + offsets + administration }
+    var groups: [any RequestMessage] { membership + offsets + administration + shareGroups }
 
     private var membership: [any RequestMessage] {
         var protocolEntry = JoinGroupRequest.JoinGroupRequestProtocol()
@@ -88,5 +88,24 @@ extension BrokerRequests {
         var deletion = DeleteGroupsRequest()
         deletion.groupsNames = [Self.group, "alone"]
         return [find, describe, list, deletion]
+    }
+
+    private var shareGroups: [any RequestMessage] {
+        var join = ShareGroupHeartbeatRequest()
+        (join.groupId, join.memberId, join.subscribedTopicNames) = ("workers", "member", [name])
+        var leave = join
+        leave.memberEpoch = -1
+        var describe = ShareGroupDescribeRequest()
+        describe.groupIds = [join.groupId, Self.group]
+        var alter = AlterShareGroupOffsetsRequest()
+        (alter.groupId, alter.topics) = (join.groupId, [.init()])
+        (alter.topics[0].topicName, alter.topics[0].partitions) = (name, [.init()])
+        var offsets = DescribeShareGroupOffsetsRequest()
+        offsets.groups = [.init()]
+        (offsets.groups[0].groupId, offsets.groups[0].topics) = (join.groupId, nil)
+        var deletion = DeleteShareGroupOffsetsRequest()
+        (deletion.groupId, deletion.topics) = (join.groupId, [.init()])
+        deletion.topics[0].topicName = name
+        return [join, describe, leave, alter, offsets, deletion]
     }
 }
