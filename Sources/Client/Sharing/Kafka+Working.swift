@@ -52,7 +52,7 @@ extension Kafka {
             while true {
                 for loan in try await consumer.start() {
                     handlers.start { [self] in
-                        consumer.finish(CollectionOfOne(loan), as: await run(handler, loan.record))
+                        consumer.finish([loan], as: await run(handler, loan.record))
                     }
                 }
             }
@@ -116,7 +116,8 @@ extension Kafka {
         } catch {
             failure = error
         }
-        await consumer.close(within: settings.closeTimeout)
+        // The last batch is acknowledged only now, so this waits as long as for any request.
+        await consumer.close(within: settings.consumer.outageTimeout ?? settings.closeTimeout)
         if let failure { throw failure }
     }
 

@@ -57,10 +57,8 @@ final class ShareConsumer: Sendable {
         }
     }
 
-    func finish(_ loans: some Sequence<Loan>, as type: AcknowledgeType) {
-        step { state, now in
-            for loan in loans { state.machine.finish(loan, as: type, now: now) }
-        }
+    func finish(_ loans: [Loan], as type: AcknowledgeType) {
+        step { state, now in state.machine.finish(loans, as: type, now: now) }
     }
 
     /// Fetches no more, and releases the records that were not started.

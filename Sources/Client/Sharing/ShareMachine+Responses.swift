@@ -125,9 +125,7 @@ extension ShareMachine {
         _ sent: [Acknowledgement], _ reply: LeaderReply, _ lock: AcquisitionLock
     ) {
         var retries: [Acknowledgement] = []
-        for (partition, some) in Dictionary(grouping: sent, by: \.partition).sorted(by: {
-            $0.key < $1.key
-        }) {
+        for (partition, some) in sent.byPartition {
             let subject = "partition \(name(of: partition))"
             let result = reply.acknowledged[partition].map {
                 ClientError($0.code, subject, reason: $0.message)

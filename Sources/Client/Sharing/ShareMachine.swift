@@ -67,20 +67,23 @@ struct ShareMachine: Sendable {
         return loans
     }
 
-    mutating func finish(_ loan: Loan, as type: AcknowledgeType, now: MonotonicTime) {
-        let key = loan.key
-        guard let lock = held.finish(loan, now: now), sessions[lock.broker] != nil else {
-            if type == .release { return }
-            return reportUnacknowledged(1, of: key.partition, because: "the lock was lost")
+    mutating func finish(_ loans: [Loan], as type: AcknowledgeType, now: MonotonicTime) {
+        var lost: [Acknowledgement] = []
+        for loan in loans {
+            if let lock = held.finish(loan, now: now), sessions[lock.broker] != nil {
+                sessions[lock.broker]?.pending.append(Acknowledgement(loan.key, type, lock.expires))
+            } else {
+                lost.append(Acknowledgement(loan.key, type, now))
+            }
         }
-        sessions[lock.broker]?.pending.append(Acknowledgement(key, type, lock))
+        report(lost, because: "the lock was lost")
     }
 
     /// Releases the records that no handler has begun.
     mutating func stop() {
         if phase == .running { phase = .stopping }
         for (key, lock) in held.removeWaiting() {
-            sessions[lock.broker]?.pending.append(Acknowledgement(key, .release, lock))
+            sessions[lock.broker]?.pending.append(Acknowledgement(key, .release, lock.expires))
         }
     }
 
@@ -156,7 +159,7 @@ struct ShareMachine: Sendable {
         if session.renewAt != nil, wake.isDue(session.renewAt) {
             session.renewAt = nil
             let renewals = held.renewable(at: broker, now: now).map {
-                Acknowledgement($0.key, .renew, $0.lock)
+                Acknowledgement($0.key, .renew, $0.lock.expires)
             }
             if !renewals.isEmpty {
                 session.scheduleRenewal(now: now)
@@ -193,19 +196,12 @@ struct ShareMachine: Sendable {
     /// Reports those of the dropped acknowledgements that would have finished a record.
     mutating func report(_ dropped: [Acknowledgement], because reason: @autoclosure () -> String) {
         let final = dropped.filter { $0.type == .accept || $0.type == .reject }
-        for (partition, some) in Dictionary(grouping: final, by: \.partition).sorted(by: {
-            $0.key < $1.key
-        }) {
-            reportUnacknowledged(some.count, of: partition, because: reason())
+        for (partition, some) in final.byPartition {
+            let records = some.count == 1 ? "1 finished record" : "\(some.count) finished records"
+            let message = "\(records) of \(name(of: partition)) may be delivered again: \(reason())"
+            events.append(
+                KafkaEvent(kind: .acknowledgementFailed, level: .warning, message: message))
         }
-    }
-
-    private mutating func reportUnacknowledged(
-        _ count: Int, of partition: SharedPartition, because reason: String
-    ) {
-        let records = count == 1 ? "1 finished record" : "\(count) finished records"
-        let message = "\(records) of \(name(of: partition)) may be delivered again: \(reason)"
-        events.append(KafkaEvent(kind: .acknowledgementFailed, level: .warning, message: message))
     }
 
     /// The time for closing is over.
@@ -213,7 +209,7 @@ struct ShareMachine: Sendable {
         for (_, session) in sessions.sorted(by: { $0.key < $1.key }) {
             report(
                 session.pending + (session.flight?.acknowledgements ?? []),
-                because: "the leader did not respond within closeTimeout")
+                because: "the leader did not respond in time")
         }
         (sessions, phase) = ([:], .closing)
         group.abandon()

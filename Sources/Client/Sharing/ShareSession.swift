@@ -12,10 +12,16 @@ struct Acknowledgement: Sendable {
 }
 
 extension Acknowledgement {
-    init(_ key: Loan.Key, _ type: AcknowledgeType, _ lock: AcquisitionLock) {
+    init(_ key: Loan.Key, _ type: AcknowledgeType, _ expires: MonotonicTime) {
         self.init(
-            partition: key.partition, offsets: key.offset...key.offset, type: type,
-            expires: lock.expires)
+            partition: key.partition, offsets: key.offset...key.offset, type: type, expires: expires)
+    }
+}
+
+extension [Acknowledgement] {
+    /// In the order of the partitions.
+    var byPartition: [(key: SharedPartition, value: [Acknowledgement])] {
+        Dictionary(grouping: self, by: \.partition).sorted { $0.key < $1.key }
     }
 }
 

@@ -131,6 +131,19 @@ struct ShareMachineTests {
         #expect(rig.events(.acknowledgementFailed).count == 2)
     }
 
+    @Test("records that are finished together after a lost session are reported together")
+    func oneEvent() throws {
+        let rig = ShareRig(concurrency: 5)
+        try rig.respond(.lending(0...3))
+        var loans: [Loan] = []
+        rig.perform { loans = $0.start(now: rig.now) }
+        try rig.respond(error: .shareSessionNotFound)
+        rig.perform { $0.finish(loans, as: .accept, now: rig.now) }
+        #expect(
+            rig.events(.acknowledgementFailed)
+                == ["4 finished records of t-0 may be delivered again: the lock was lost"])
+    }
+
     @Test("after a change of leader it ends the old session and opens one at the new leader")
     func leaderChange() throws {
         let rig = try busy()

@@ -88,7 +88,7 @@ final class ShareRig {
 
     func finish(_ verdicts: KeyValuePairs<Int64, AcknowledgeType>) throws {
         let loans = try verdicts.map { (try #require(running[$0]), $1) }
-        perform { for (loan, type) in loans { $0.finish(loan, as: type, now: now) } }
+        perform { for (loan, type) in loans { $0.finish([loan], as: type, now: now) } }
     }
 
     func events(_ kind: KafkaEvent.Kind) -> [String] {
