@@ -39,6 +39,11 @@ package final class TestBroker: Sendable {
             // Other tests may keep all threads busy for longer than a member keeps silent.
             "group.consumer.max.session.timeout.ms=600000",
             "group.consumer.session.timeout.ms=600000",
+            "group.share.max.session.timeout.ms=600000", "group.share.session.timeout.ms=600000",
+            "group.share.max.record.lock.duration.ms=600000",
+            "group.share.record.lock.duration.ms=600000",
+            "share.coordinator.write.timeout.ms=600000",
+            "share.coordinator.state.topic.num.partitions=2",
         ]
         self.settings = defaults + settings
         let broker = try Self.start(self.settings, port: port)

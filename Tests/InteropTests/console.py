@@ -380,6 +380,7 @@ def five_thousand_topics_are_listed(stage, page):
 
 
 WRITABLE = {"console.write": "true"}
+QUICK_SHARES = {f"group.share.{bound}heartbeat.interval.ms": "200" for bound in ("", "min.")}
 CLOSED = {**secure.CLOSED_NODE, **WRITABLE, "console.listener": "https://127.0.0.1:0"}
 #: With how many brokers each runs, and their settings.
 SCENARIOS = {
@@ -400,6 +401,7 @@ SCENARIOS = {
     more.messages_are_exported_whole_and_stay_text: ([1], {}),
     more.a_message_is_produced_with_headers: ([1], WRITABLE),
     more.partitions_without_a_commit_count_as_lag: ([3], {}),
+    more.share_groups_show_members_and_lag_and_move: ([1], {**WRITABLE, **QUICK_SHARES}),
     more.controllers_and_reassignments_are_shown: ([3], {}),
     more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
     more.lost_coordinators_are_named: ([3], {}),

@@ -5,11 +5,12 @@ import json
 import signal
 import struct
 import tempfile
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
 from cases.security import allow
-from confluent_kafka import Producer
+from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AclOperation, ResourceType
 from harness import require
 from kafka import KafkaAdminClient
@@ -139,6 +140,30 @@ def partitions_without_a_commit_count_as_lag(stage, page):
     stage.produce("payments", ["more"] * 900)
     page.wait("/[1-9]\\d+\\/s/.test(document.body.innerText)")
     stage.look("rates")
+
+
+def share_groups_show_members_and_lag_and_move(stage, page):
+    def has_started(worker):
+        worker.poll(0.1)
+        shown = page.value("document.body.innerText")
+        return "payments: 0, 1, 2" in shown and "not started" not in shown
+
+    stage.commit("billing", 10)
+    with closing(ShareConsumer({**stage.client, "group.id": "workers"})) as worker:
+        worker.subscribe(["payments"])
+        page.open(f"{stage.url}#group?name=workers")
+        require("a member that has started", True, lambda: has_started(worker))
+    page.sees("Empty")
+    stage.produce("payments", ["job"] * 7)
+    page.sees("Lag\n7", "payments-0\t0\t7\t7")
+    page.choose("Move offsets")
+    page.type("5", "Enter")
+    page.sees("Lag then")
+    page.type("Enter")
+    page.sees("payments-0\t5\t7\t2")
+    page.type("g")
+    page.sees("billing\tEmpty\torders\t30", "workers share\tEmpty\tpayments\t2")
+    stage.look("share-groups")
 
 
 def controllers_and_reassignments_are_shown(stage, page):

@@ -14,7 +14,8 @@ struct Acknowledgement: Sendable {
 extension Acknowledgement {
     init(_ key: Loan.Key, _ type: AcknowledgeType, _ expires: MonotonicTime) {
         self.init(
-            partition: key.partition, offsets: key.offset...key.offset, type: type, expires: expires)
+            partition: key.partition, offsets: key.offset...key.offset, type: type, expires: expires
+        )
     }
 }
 

@@ -33,6 +33,7 @@ PAGES = {
     "docs/storage.md": BROKER,
     "docs/durability.md": BROKER,
     "docs/transactions.md": f"{BROKER}\n{shlex.join([sys.executable, '-c', OPEN_TRANSACTION])}",
+    "docs/share-groups.md": BROKER,
     "docs/security.md": "",
     "docs/monitoring.md": "",
     "docs/command-line.md": BROKER,
