@@ -103,6 +103,9 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         if case .open(let connection) = before { connection.close("the client ends") }
     }
 
+    /// The owner hears no more of it.
+    func disown() { owner = nil }
+
     /// Ends the connection as a client does that gives up on it.
     func drop(_ reason: String) {
         if case .open(let connection) = phase { connection.close(reason) }

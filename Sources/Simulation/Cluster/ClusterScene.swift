@@ -101,6 +101,28 @@ final class ClusterScene: ClientScene {
         }
     }
 
+    /// Cuts a node off from the others. After so many milliseconds all ways are open again.
+    func isolate(_ node: SimulatedNode, milliseconds: Int64) {
+        for other in nodes where other !== node {
+            fabric.close(from: node.host, to: other.host)
+            fabric.close(from: other.host, to: node.host)
+        }
+        agenda.after(milliseconds: milliseconds) { [fabric] in fabric.openAll() }
+    }
+
+    /// Ends the trouble of the network and all pauses, and waits until every node is up.
+    func heal(within milliseconds: Int64) throws(Violation) {
+        pauses?.isGentle = true
+        fabric.weather = .calm
+        fabric.openAll()
+        for node in nodes { node.goOn() }
+        trace?(.info, "everything is well again")
+        try within(milliseconds, "the nodes are up") {
+            for node in nodes where node.isDown { node.start() }
+            return nodes.allSatisfy(\.isUp)
+        }
+    }
+
     /// As `within`, for what takes long to find out: it is looked at now and then.
     func eventually(
         within milliseconds: Int64, _ problem: () -> String?

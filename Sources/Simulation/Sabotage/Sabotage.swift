@@ -101,6 +101,18 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// The offsets of a transaction count at once.
     case offsetsOutside
 
+    // Share groups, see `isOfShares`
+    /// A new leader reads the start offset of a share partition, and not its ranges.
+    case forgottenRanges
+    /// Locks expire early, so that a record has two holders.
+    case shortLocks
+    /// A released record counts as accepted.
+    case releaseAsAcceptance
+    /// A rejected record is archived without a dead letter.
+    case droppedLetters
+    /// A share partition is initialized again while it is in use.
+    case resetShareState
+
     // Races that the server once had, see `isRace`. It asks for them with `isSabotaged`.
     /// A follower's session reads twice, and goes quiet on a partition that became led in between.
     case quietPartition
@@ -173,6 +185,15 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
+    /// `ShareSeed` finds it.
+    package var isOfShares: Bool {
+        switch self {
+        case .forgottenRanges, .shortLocks, .releaseAsAcceptance, .droppedLetters, .resetShareState:
+            true
+        default: false
+        }
+    }
+
     package var disk: DiskDefects {
         switch self {
         case .skippedSync: .segmentSyncIsIgnored
@@ -228,6 +249,11 @@ package enum Sabotage: String, CaseIterable, Sendable {
         case .forgottenTransactions: ForgottenTransactions()
         case .uncommittedReads: UncommittedReads()
         case .offsetsOutside: OffsetsOutside()
+        case .forgottenRanges: ForgottenRanges()
+        case .shortLocks: ShortLocks()
+        case .releaseAsAcceptance: MistakenAcknowledgement(.release, as: .accept)
+        case .droppedLetters: MistakenAcknowledgement(.reject, as: .gap)
+        case .resetShareState: ResetShareState()
         default: nil
         }
     }

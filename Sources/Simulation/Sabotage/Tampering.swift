@@ -72,6 +72,13 @@ extension TamperedRequest {
         return try Request(from: &reader, version: head.apiVersion)
     }
 
+    /// As if it were one of another API or version.
+    func of(_ key: APIKey, _ version: Int16) -> TamperedRequest {
+        var head = head
+        (head.apiKey, head.apiVersion) = (key, version)
+        return TamperedRequest(head: head, number: number, frame: frame, arrived: arrived)
+    }
+
     /// Another request under the same header.
     func frame<Request: RequestMessage>(of request: Request) -> Bytes {
         var writer = ByteWriter()

@@ -168,12 +168,3 @@ final class OffsetsOutside: Tampering {
         return [.bytes(request.frame(of: answer))]
     }
 }
-
-extension TamperedRequest {
-    /// As if it were one of another API or version.
-    fileprivate func of(_ key: APIKey, _ version: Int16) -> TamperedRequest {
-        var head = head
-        (head.apiKey, head.apiVersion) = (key, version)
-        return TamperedRequest(head: head, number: number, frame: frame, arrived: arrived)
-    }
-}

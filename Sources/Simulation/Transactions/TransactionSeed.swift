@@ -140,15 +140,7 @@ package final class TransactionSeed: NodesSeed {
     private func heal() throws(Violation) {
         isHealed = true
         churn?.stop()
-        scene.pauses?.isGentle = true
-        scene.fabric.weather = .calm
-        scene.fabric.openAll()
-        for node in scene.nodes { node.goOn() }
-        scene.trace?(.info, "everything is well again")
-        try scene.within(Self.healing, "the nodes are up") {
-            for node in scene.nodes where node.isDown { node.start() }
-            return scene.nodes.allSatisfy(\.isUp)
-        }
+        try scene.heal(within: Self.healing)
         let before = workers.map(\.committedCount)
         try scene.within(Self.healing, "every worker commits transactions") {
             zip(workers, before).allSatisfy { $0.committedCount > $1 }
@@ -202,13 +194,7 @@ extension TransactionSeed {
                 flushes ? [.nothing, .random(seed: random.next())][random.below(2)] : .everything)
             startLater(node)
         case .isolate:
-            for other in scene.nodes where other !== node {
-                scene.fabric.close(from: node.host, to: other.host)
-                scene.fabric.close(from: other.host, to: node.host)
-            }
-            later(Int64(random.below([300, 3000, 15_000][random.below(3)]))) {
-                $0.scene.fabric.openAll()
-            }
+            scene.isolate(node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .disconnect: scene.fabric.cutOne(notices: .both)
         }
     }

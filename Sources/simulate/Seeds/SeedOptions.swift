@@ -1,4 +1,4 @@
-/// What the command line asks of the simulated broker, cluster, transactions, client or quorum.
+/// What the command line asks of the simulated broker, cluster, transactions, share group, client or quorum.
 struct SeedOptions {
     let subject: SeedSubject
     private(set) var plan = SeedPlan()
@@ -8,7 +8,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|balance|transactions|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
+        "simulate [cluster|balance|transactions|shares|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject
@@ -17,8 +17,8 @@ struct SeedOptions {
             switch word {
             case "--trace": traces = true
             case "--interleave":
-                guard subject == .cluster || subject == .transactions else {
-                    throw InvalidOption(description: "--interleave is for cluster and transactions")
+                guard [.cluster, .transactions, .shares].contains(subject) else {
+                    throw InvalidOption(description: "--interleave is for cluster, transactions and shares")
                 }
                 isInterleaved = true
             case "--seed":

@@ -7,6 +7,7 @@ enum SeedSubject: String {
     case cluster
     case balance
     case transactions
+    case shares
     case client
     case quorum
 
@@ -16,7 +17,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .client: Sabotage.allCases.map(\.rawValue)
+        case .broker, .cluster, .balance, .transactions, .shares, .client: Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
     }
@@ -47,6 +48,13 @@ enum SeedSubject: String {
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
             runs = [
                 try TransactionSeed(
+                    seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
+                ).run()
+            ]
+        case .shares:
+            let sabotage = Sabotage(rawValue: sabotage) ?? .none
+            runs = [
+                try ShareSeed(
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
                 ).run()
             ]

@@ -1,0 +1,111 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+
+/// What was promised to the members of a share group, and what its coordinators have stored, by partition.
+///
+/// Its audit requires of every record from the first start offset on, unless it was deleted:
+/// - It was accepted or rejected, or has used up its deliveries.
+/// - With dead letters, it has one unless it was accepted. No other record has one.
+/// - With `read_committed`, it was not delivered if its transaction was aborted.
+final class ShareLedger {
+    let rules: ShareRules
+    let histories: [ShareHistory]
+    var stored: [StoredShareState]
+    private let nodes: [SimulatedNode]
+    private let judge: Judge
+    private let clock: any Clock
+    /// By partition, the last term that was seen and since when.
+    private var terms: [(term: LeaderTerm?, since: MonotonicTime)]
+
+    /// Milliseconds after which a node that is not paused has acted on its metadata, and on a connection's end.
+    static let settling: Int64 = 1500
+    /// Milliseconds for which a broker may still handle a request that its client has given up.
+    private static let afterlife = ShareSeed.longestPause + settling
+
+    init(_ rules: ShareRules, in scene: ClusterScene) {
+        (self.rules, nodes, judge, clock) = (rules, scene.nodes, scene.judge, scene.agenda.clock)
+        histories = (0..<rules.partitions).map {
+            ShareHistory(partition: $0, rules: rules, judge: scene.judge, clock: scene.agenda.clock)
+        }
+        stored = histories.map { StoredShareState(of: $0) }
+        terms = histories.map { _ in (nil, scene.agenda.now) }
+    }
+
+    /// The term of a node, if it leads the partition by the newest metadata and knows it.
+    ///
+    /// - Returns: also whether the node has had the time to act on it.
+    func term(of node: SimulatedNode, in index: Int) -> (term: LeaderTerm, isSettled: Bool)? {
+        let name = TopicPartition(topic: ShareRules.topic, partition: PartitionIndex(Int32(index)))
+        guard node.isUp, let newest = nodes.image?.partition(name),
+            newest.leader.rawValue == node.id,
+            node.image?.partition(name)?.leaderEpoch == newest.leaderEpoch
+        else { return nil }
+        let term = LeaderTerm(node: node.id, run: node.runs, epoch: newest.leaderEpoch)
+        let now = clock.monotonic()
+        if terms[index].term != term { terms[index] = (term, now) }
+        let before = now.adding(milliseconds: -Self.settling)
+        return (term, terms[index].since <= before && !node.hasPaused(since: before))
+    }
+
+    // MARK: The audit
+
+    /// - Parameters:
+    ///   - logs: by partition, what is left of it.
+    ///   - letters: the records of the dead-letter topic.
+    func audit(_ logs: [[LoggedRecord]], letters: [LoggedRecord]) {
+        var lettered = histories.map { _ in [Int64: LoggedRecord]() }
+        for letter in letters {
+            func field(_ name: String) -> String { letter.headers["__dlq.errors.\(name)"] ?? "" }
+            guard field("topic") == ShareRules.topic, field("group") == ShareRules.group,
+                let index = Int(field("partition")), lettered.indices.contains(index),
+                let offset = Int64(field("offset"))
+            else { return judge.accuse("dead letter \(letter.offset) names no record") }
+            lettered[index][offset] = letter
+        }
+        for (history, log) in zip(histories, logs) {
+            let first = rules.startsAtLatest ? stored[history.partition].starts.first?.offset : 0
+            for record in log where record.offset >= history.deletedBelow && !record.isControl {
+                let letter = lettered[history.partition][record.offset]
+                let isDue = record.offset >= first ?? 0
+                if let problem = problem(of: record, in: history, letter: letter, isDue: isDue) {
+                    return judge.accuse("\(history.name(record.offset)) \(problem)")
+                }
+            }
+        }
+    }
+
+    private func problem(
+        of record: LoggedRecord, in history: ShareHistory, letter: LoggedRecord?, isDue: Bool
+    ) -> String? {
+        let known = history.records[record.offset] ?? ShareHistory.Record()
+        if !known.deliveries.isEmpty, known.value != record.value {
+            return "was delivered with another value than the log has"
+        }
+        if record.isAborted, rules.readsCommitted {
+            return known.deliveries.isEmpty && letter == nil ? nil : "was aborted, and is passed on"
+        }
+        let mayBeArchived = known.rejections > 0 || mayBeExhausted(record, known, in: history)
+        if let letter {
+            if !mayBeArchived || stored[history.partition].accepted.contains(record.offset) {
+                return "has a dead letter without a reason"
+            }
+            let expected = rules.copiesDeadLetters ? record.value : nil
+            return letter.value == expected ? nil : "has a dead letter with the wrong value"
+        }
+        if !isDue || known.acceptances > 0 { return nil }
+        if rules.hasDeadLetters { return "is lost: it was not accepted, and has no dead letter" }
+        return mayBeArchived
+            ? nil : "is lost after the deliveries \(known.deliveries.map(\.count))"
+    }
+
+    private func mayBeExhausted(
+        _ record: LoggedRecord, _ known: ShareHistory.Record, in history: ShareHistory
+    ) -> Bool {
+        let now = clock.monotonic()
+        let age = clock.wall().rawValue - record.timestamp.rawValue
+        let earliest = now.adding(milliseconds: -age - Self.afterlife)
+        let passed = stored[history.partition].starts.first { $0.offset > record.offset }?.at ?? now
+        let unseen = history.lostFetches.count { $0.sent < passed && $0.lost > earliest }
+        return Int(known.deliveries.map(\.count).max() ?? 0) + unseen >= rules.deliveryLimit
+    }
+}

@@ -1,0 +1,69 @@
+internal import ApusWireProtocol
+
+/// The settings of the share group of one run, and how its clients behave.
+struct ShareRules: Sendable {
+    static let group = "workers"
+    static let topic = "topic"
+    static let stateTopic = "__share_group_state"
+    static let deadLetterTopic = "dlq.topic"
+    /// The `ConfigResource` type of a group.
+    private static let groupResource: Int8 = 32
+
+    let partitions: Int
+    /// In milliseconds.
+    let lockDuration: Int64
+    let deliveryLimit: Int16
+    let startsAtLatest: Bool
+    let hasTransactions: Bool
+    let readsCommitted: Bool
+    let hasDeadLetters: Bool
+    let copiesDeadLetters: Bool
+    let deletesRecords: Bool
+    /// Members also drop connections on which they await a response.
+    let dropsRequests: Bool
+
+    init(_ random: inout SeededRandom, sabotage: Sabotage) {
+        partitions = 1 + random.below(3)
+        lockDuration = sabotage == .shortLocks ? 3000 : [1000, 2000][random.below(2)]
+        deliveryLimit = [2, 3, 5][random.below(3)]
+        startsAtLatest = random.chance(5)
+        hasTransactions = random.chance(3)
+        readsCommitted = hasTransactions && !random.chance(4)
+        hasDeadLetters = random.chance(2) || sabotage == .droppedLetters
+        copiesDeadLetters = random.chance(2)
+        deletesRecords = random.chance(3)
+        dropsRequests = random.chance(2)
+    }
+
+    /// Sets the group's configuration.
+    var request: IncrementalAlterConfigsRequest {
+        var settings = [
+            ("share.record.lock.duration.ms", "\(lockDuration)"),
+            ("share.delivery.count.limit", "\(deliveryLimit)"),
+            ("share.partition.max.record.locks", "100"),
+            ("share.auto.offset.reset", startsAtLatest ? "latest" : "earliest"),
+            ("share.isolation.level", readsCommitted ? "read_committed" : "read_uncommitted"),
+        ]
+        if hasDeadLetters {
+            settings += [
+                ("errors.deadletterqueue.topic.name", Self.deadLetterTopic),
+                ("errors.deadletterqueue.copy.record.enable", "\(copiesDeadLetters)"),
+            ]
+        }
+        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+        (resource.resourceType, resource.resourceName) = (Self.groupResource, Self.group)
+        resource.configs = settings.map { name, value in
+            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
+            (entry.name, entry.value) = (name, value)
+            return entry
+        }
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = [resource]
+        return request
+    }
+}
+
+/// What a member says of a record, with Kafka's numbers.
+enum AcknowledgeType: Int8, Sendable {
+    case gap, accept, release, reject, renew
+}

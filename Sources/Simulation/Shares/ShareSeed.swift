@@ -1,0 +1,200 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// A run of a cluster of three nodes and of a share group, faults and all, from one number.
+///
+/// Every fifth seed has one node instead, which acknowledges after a flush and loses power.
+///
+/// Phases: as those of `ClusterSeed`. `ShareHistory` and `StoredShareState` check what happens meanwhile. In the end the
+/// lag is 0, and `ShareLedger` accounts for every record.
+package final class ShareSeed: NodesSeed {
+    let scene: ClusterScene
+    let plan: FaultPlan<ShareFault>
+    var random: SeededRandom
+    private(set) var isHealed = false
+    private let ledger: ShareLedger
+    private let admin: ShareAdmin
+    private let producer: ShareProducer
+    private let members: [ShareMember]
+    private let readers: [ShareStateReader]
+    /// nil unless the topic has transactions.
+    private let transactions: TransactionWorker?
+    private let churn: Churn?
+
+    /// In milliseconds.
+    static let longestPause: Int64 = 4000
+    /// Milliseconds within which everything has to be done once nothing goes wrong any more. A share partition whose
+    /// initialization was lost waits for 30 s.
+    private static let healing: Int64 = 60_000
+    private static let statePartitions = 2
+
+    /// - Parameters:
+    ///   - isInterleaved: threads may stop at locks and disk calls.
+    ///   - trace: gets a line for each thing that happens, with its time.
+    package init(
+        seed: UInt64, sabotage: Sabotage = .none, isInterleaved: Bool = false,
+        trace: (@Sendable (String) -> Void)? = nil
+    ) throws(Violation) {
+        var random = SeededRandom(seed: seed)
+        let isAlone = seed % 5 == 0 && sabotage == .none
+        let scene = try ClusterScene(
+            of: isAlone ? 1 : 3, seed: random.next(),
+            overrides: Self.settings(&random) + ["log.acknowledge.after.flush=\(isAlone)"],
+            sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
+        let rules = ShareRules(&random, sabotage: sabotage)
+        scene.trace?(.info, "\(rules)")
+        let ledger = ShareLedger(rules, in: scene)
+        admin = ShareAdmin(rules, in: scene, seed: random.next())
+        producer = ShareProducer(ledger, in: scene, seed: random.next())
+        members = (0..<2 + random.below(3)).map {
+            ShareMember("member-\($0)", ledger, in: scene, seed: random.next())
+        }
+        readers = (0..<Self.statePartitions).map {
+            ShareStateReader(partition: $0, ledger, in: scene, seed: random.next())
+        }
+        let role = TransactionWorker.Role(
+            transactionalID: "writer", isSecondGeneration: true, source: nil,
+            targets: 0..<rules.partitions, timeout: 3000)
+        transactions =
+            rules.hasTransactions
+            ? TransactionWorker(
+                role, number: 0,
+                of: ReplicatedTopic(ShareRules.topic, partitions: rules.partitions, judge: scene.judge),
+                TransactionLedger(judge: scene.judge), in: scene, seed: random.next()) : nil
+        let topics = [ShareRules.topic, ShareRules.stateTopic, ShareRules.topic, "__consumer_offsets"]
+        churn = isInterleaved || random.chance(4) ? Churn(of: topics, in: scene, seed: random.next()) : nil
+        plan = FaultPlan(
+            pace: [300...1500, 1000...4000, 3000...8000][random.below(3)],
+            duration: Int64(6000 + random.below(8000)), &random)
+        (self.scene, self.ledger, self.random) = (scene, ledger, random)
+    }
+
+    private static func settings(_ random: inout SeededRandom) -> [String] {
+        let session = [1000, 3000][random.below(2)]
+        let often = [500, 2000, 300_000]
+        return [
+            "broker.session.timeout.ms=\(session)", "broker.heartbeat.interval.ms=\(session / 4)",
+            "replica.lag.time.max.ms=3000", "offsets.topic.num.partitions=1",
+            "transaction.state.log.num.partitions=1",
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
+            "group.share.min.record.lock.duration.ms=1000",
+            "group.share.min.session.timeout.ms=\(ShareMember.sessionMilliseconds)",
+            "group.share.session.timeout.ms=\(ShareMember.sessionMilliseconds)",
+            "group.share.min.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500",
+            "share.coordinator.state.topic.num.partitions=\(statePartitions)",
+            "share.coordinator.write.timeout.ms=\([500, 5000][random.below(2)])",
+            "share.coordinator.snapshot.update.records.per.snapshot=\([2, 10, 500][random.below(3)])",
+            "share.coordinator.state.topic.prune.interval.ms=\(often[random.below(3)])",
+            "share.coordinator.cold.partition.snapshot.interval.ms=\(often[random.below(3)])",
+        ]
+    }
+
+    /// Throws the first thing that was illegal.
+    package func run() throws(Violation) -> BrokerSeed.Outcome {
+        let start = scene.agenda.now
+        defer {
+            for client in clients + [admin] { client.stop() }
+            transactions?.stop()
+        }
+        try begin()
+        try suffer()
+        try heal()
+        try audit()
+        return BrokerSeed.Outcome(
+            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
+            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
+            batches: ledger.histories.reduce(0) { $0 + $1.confirmedCount })
+    }
+
+    private var clients: [SideClient] { [producer] + members + readers + (churn.map { [$0] } ?? []) }
+
+    // MARK: Phases
+
+    private func begin() throws(Violation) {
+        scene.fabric.weather = .calm
+        for node in scene.nodes { node.start() }
+        try scene.within(Self.healing, "the nodes start") { scene.nodes.allSatisfy(\.isUp) }
+        scene.onLoop { [admin] in admin.start() }
+        try scene.within(Self.healing, "the topic and the group's settings exist") { admin.isReady }
+        // The settings are in some node's metadata by now.
+        try scene.pass(milliseconds: 100)
+        try scene.within(Self.healing, "the nodes know them") { scene.nodes.agree }
+        scene.pauses?.isGentle = false
+        if random.chance(3) { scene.fabric.weather.delayedPercent = 2 }
+        scene.onLoop { [clients, transactions] in
+            for client in clients { client.start() }
+            transactions?.start()
+        }
+    }
+
+    private func heal() throws(Violation) {
+        isHealed = true
+        churn?.stop()
+        for member in members { member.isSteady = true }
+        try scene.heal(within: Self.healing)
+        let before = producer.progress
+        try scene.within(Self.healing, "records are produced") { producer.progress > before }
+        producer.finish()
+        transactions?.finish()
+        try scene.within(Self.healing, "the producers come to an end") {
+            producer.isFinished && transactions?.end.isReached != false
+        }
+    }
+
+    private func audit() throws(Violation) {
+        admin.watchLag()
+        try scene.eventually(within: Self.healing) {
+            guard scene.nodes.agree else { return "the nodes have the same metadata" }
+            for (index, stored) in ledger.stored.enumerated() {
+                let end = log(of: ShareRules.topic, index)?.batches.last?.end
+                let told = admin.offsets[index]
+                if told?.lag == 0, told?.startOffset == stored.start, stored.start == end ?? stored.start {
+                    continue
+                }
+                return "the lag of partition \(index) returns to 0: it is \(told?.lag ?? -1), from offset "
+                    + "\(told?.startOffset ?? -1); \(stored.start) is stored, and the log ends at \(end ?? -1)"
+            }
+            return nil
+        }
+        do throws(BatchError) {
+            var logs: [[LoggedRecord]] = []
+            for index in ledger.histories.indices { logs.append(try records(of: ShareRules.topic, index)) }
+            ledger.audit(logs, letters: try records(of: ShareRules.deadLetterTopic, 0))
+        } catch {
+            scene.judge.accuse("a log cannot be read: \(error)")
+        }
+        try scene.requireLegal()
+    }
+
+    /// As its leader has it, or else its first replica.
+    private func log(of topic: String, _ index: Int) -> StoredLog? {
+        let name = TopicPartition(topic: topic, partition: PartitionIndex(Int32(index)))
+        guard let partition = scene.nodes.image?.partition(name) else { return nil }
+        let holder = partition.leader.rawValue > 0 ? partition.leader : partition.replicas[0]
+        return StoredLog(of: "\(topic)-\(index)", on: scene.nodes[Int(holder.rawValue) - 1].content)
+    }
+
+    private func records(of topic: String, _ index: Int) throws(BatchError) -> [LoggedRecord] {
+        try LoggedRecord.all(in: Bytes(log(of: topic, index)?.content ?? []))
+    }
+
+    // MARK: Faults
+
+    func commit(_ fault: ShareFault) {
+        scene.trace?(.info, "fault: \(fault)")
+        let node = scene.nodes[random.below(scene.nodes.count)]
+        let duration = Int64(random.below(random.chance(3) ? 300 : Int(Self.longestPause)))
+        switch fault {
+        case .kill: node.kill()
+        case .stop: node.stop()
+        case .isolate where scene.nodes.count == 1:
+            node.losePower([.nothing, .random(seed: random.next())][random.below(2)])
+        case .isolate: return scene.isolate(node, milliseconds: duration)
+        case .pause: return node.pause(milliseconds: duration)
+        case .disconnect: return scene.fabric.cutOne(notices: .both)
+        }
+        startLater(node)
+    }
+}

@@ -1,0 +1,85 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// The state of one share partition, replayed from the committed records of `__share_group_state`.
+///
+/// It requires:
+/// - The start offset and the delivery counts never fall, and a finished record stays finished.
+/// - No offset is in two ranges of a snapshot.
+/// - A record is stored as accepted only if a member has accepted it.
+struct StoredShareState {
+    /// Where two of them meet, the greater one counts.
+    struct Entry: Comparable {
+        var count: Int16 = 0
+        var state: Int8 = 0
+
+        var isAccepted: Bool { state == 2 }
+        /// Accepted, archiving or archived.
+        var isSettled: Bool { state >= 2 }
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.count, left.state) < (right.count, right.state)
+        }
+    }
+
+    private let history: ShareHistory
+    private var entries: [Int64: Entry] = [:]
+    /// Every start offset that was stored, and when it was seen.
+    private(set) var starts: [(offset: Int64, at: MonotonicTime)] = []
+    private(set) var accepted: Set<Int64> = []
+
+    init(of history: ShareHistory) { self.history = history }
+
+    var start: Int64 { starts.last?.offset ?? -1 }
+
+    mutating func replay(_ snapshot: ShareSnapshotValue) {
+        move(to: snapshot.startOffset)
+        var next: [Int64: Entry] = [:]
+        for batch in snapshot.stateBatches {
+            let entry = Entry(count: batch.deliveryCount, state: batch.deliveryState)
+            for offset in offsets(batch.firstOffset, batch.lastOffset) {
+                history.judge.require(
+                    next.updateValue(entry, forKey: offset) == nil,
+                    "\(history.name(offset)) is in two ranges of a snapshot")
+            }
+        }
+        for offset in Set(entries.keys).union(next.keys).sorted() {
+            store(next[offset] ?? Entry(), at: offset)
+        }
+    }
+
+    mutating func replay(_ update: ShareUpdateValue) {
+        if update.startOffset != -1 { move(to: update.startOffset) }
+        for batch in update.stateBatches {
+            let entry = Entry(count: batch.deliveryCount, state: batch.deliveryState)
+            for offset in offsets(batch.firstOffset, batch.lastOffset) {
+                store(max(entry, entries[offset] ?? entry), at: offset)
+            }
+        }
+    }
+
+    private func offsets(_ first: Int64, _ last: Int64) -> StrideThrough<Int64> {
+        stride(from: max(first, start), through: last, by: 1)
+    }
+
+    private mutating func move(to offset: Int64) {
+        history.judge.require(
+            offset >= start,
+            "the stored start offset of partition \(history.partition) falls from \(start) to \(offset)"
+        )
+        guard offset > start else { return }
+        starts.append((offset, history.clock.monotonic()))
+        entries = entries.filter { $0.key >= offset }
+    }
+
+    private mutating func store(_ entry: Entry, at offset: Int64) {
+        let old = entries.updateValue(entry, forKey: offset) ?? Entry()
+        history.judge.require(
+            entry >= old && (entry.isSettled || !old.isSettled),
+            "the stored state of \(history.name(offset)) falls from \(old) to \(entry)")
+        guard entry.isAccepted, accepted.insert(offset).inserted else { return }
+        history.judge.require(
+            history.records[offset]?.acceptances ?? 0 > 0,
+            "\(history.name(offset)) is stored as accepted, and nobody has accepted it")
+    }
+}
