@@ -103,8 +103,8 @@ DISK = {"lose the disk of": _lose_disk}
 SEGMENTS = {"flip a bit on the disk of": _flip}
 
 
-def disturb(cluster, rng, until, every, log, afterwards=None):
-    """Returns when the time is over and the last fault is mended."""
+def disturb(cluster, rng, until, every, log, afterwards=None, only=None):
+    """Returns when the time is over and the last fault is mended. `only` names the kinds to choose from."""
     while time.monotonic() + every < until:
         node = rng.choice(cluster.nodes)
         kinds = dict(PROCESS)
@@ -114,7 +114,7 @@ def disturb(cluster, rng, until, every, log, afterwards=None):
             kinds.update(DISK)
         if _closed_segments(node):
             kinds.update(SEGMENTS)
-        kind = rng.choice(list(kinds))
+        kind = rng.choice(only or list(kinds))
         # Now and then longer than a broker's session of 9 s, where faults are rare enough.
         away = rng.uniform(0.1, every * 1.2)
         log(f"{kind} {node.name} for {away:.1f} s")

@@ -12,6 +12,7 @@ from pathlib import Path
 import cases
 import corpus
 import harness
+import share_chaos
 import wire
 from broker import Broker, BrokerError
 from clients import kcat
@@ -167,6 +168,25 @@ class BrokerTests(unittest.TestCase):
         broker = Broker(str(self.program), Path(self.folder.name) / "b", {"fail": "yes"})
         with self.assertRaisesRegex(BrokerError, "ended with 1 before it was ready.*\n.*cannot"):
             broker.start()
+
+
+class ShareAuditTests(unittest.TestCase):
+    def faults(self, *journal, lettered=()):
+        return " ".join(share_chaos.audit(["a"], list(journal), set(lettered)))
+
+    def delivery(self, decision, after, value="a"):
+        return {"delivered": [[0, 0, value, decision]], "after": after}
+
+    def test_a_record_is_accepted_or_has_a_dead_letter(self):
+        self.assertIn("no dead letter", self.faults(self.delivery("RELEASE", 1)))
+        self.assertEqual("", self.faults(self.delivery("RELEASE", 1), lettered=[(0, 0)]))
+        self.assertEqual("", self.faults(self.delivery("ACCEPT", 1)))
+        self.assertIn("another value", self.faults(self.delivery("ACCEPT", 1, "b")))
+
+    def test_only_a_fetch_after_the_confirmation_is_a_repeat(self):
+        first = (self.delivery("ACCEPT", 1), {"confirmed": [[0, 0]], "by": 3})
+        self.assertEqual("", self.faults(*first, self.delivery("ACCEPT", 2)))
+        self.assertIn("came again", self.faults(*first, self.delivery("ACCEPT", 4)))
 
 
 class CaseTests(unittest.TestCase):

@@ -43,9 +43,9 @@ class Trial:
     def log(self, text):
         print(f"{time.monotonic() - self.begun:6.1f} s  {text}", flush=True)
 
-    def disturb(self, afterwards=None):
+    def disturb(self, afterwards=None, only=None):
         rng = random.Random(self.options.seed)
-        disturb(self.cluster, rng, self.until, self.options.every, self.log, afterwards)
+        disturb(self.cluster, rng, self.until, self.options.every, self.log, afterwards, only)
 
     def run(self, body) -> int:
         faults = ["the run was cut short"]

@@ -19,6 +19,7 @@ MODULES = (
     "every_api",
     "bad_input",
     "groups",
+    "shares",
     "transactions",
     "swift_client",
     "frozen",

@@ -78,12 +78,18 @@ OWN_VALUES = {
     "CreatePartitions": {"assignments": None},
     "InitProducerId": {"producerId": -1, "producerEpoch": -1},
     "ConsumerGroupHeartbeat": {"memberId": "member", "topicPartitions": []},
+    "ShareGroupHeartbeat": {"memberId": "member"},
+    "ShareFetch": {"memberId": "member", "acknowledgementBatches": []},
+    "ShareAcknowledge": {"memberId": "member", "shareSessionEpoch": 1},
     "FetchSnapshot": {"topics.name": METADATA_LOG},
 }
 
 
 class Subject:
-    """A topic with a record, a group, a transaction and a SCRAM user, all of one name."""
+    """A topic with a record, a group, a transaction and a SCRAM user, all of one name.
+
+    It gets a share group with the first request that needs one.
+    """
 
     def __init__(self, connection, name):
         self.connection, self.name = connection, name
@@ -101,6 +107,7 @@ class Subject:
         producer = self._make(API("InitProducerId", 0))["producerId"]
         self.values |= {"producerId": producer, "v3AndBelowProducerId": producer}
         self._make(API("AddOffsetsToTxn", 0))
+        self.has_share_group = False
 
     def _make(self, api, **values) -> dict:
         response = {}
@@ -117,6 +124,12 @@ class Subject:
         values = self.values | OWN_VALUES.get(api.name, {})
         if api.name == "CreateTopics":
             values["topics.name"] = f"{self.name}-new"
+        if "Share" in api.name:
+            values |= {"groupId": f"{self.name}-share", "topicName": self.name}
+            values["groupIds"] = [values["groupId"]]
+            if not self.has_share_group:
+                self.has_share_group = True
+                self._make(API("AlterShareGroupOffsets", 0))
 
         def fill(fields, parent):
             return {field.name: value(field, parent) for field in api.present(fields)}
@@ -151,7 +164,7 @@ def closed_node(context: Context):
         "controller.quorum.voters": f"1@{controller}",
         "group.initial.rebalance.delay.ms": 0,
     }
-    for log in ("offsets.topic", "transaction.state.log"):
+    for log in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic"):
         settings |= {f"{log}.num.partitions": 1, f"{log}.replication.factor": 1}
     with context.own_broker(settings) as node:
         yield {"broker": node.address, "controller": controller}
