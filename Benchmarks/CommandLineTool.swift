@@ -11,7 +11,7 @@ enum CommandLineTool {
         BalancePlanScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
-        GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario.latency,
+        GroupConsumeScenario(), ShareScenario(), TransactionsScenario(), ReplicationScenario.latency,
         ReplicationScenario.throughput, ReplicationScenario.idle, CostsScenario(),
     ]
 

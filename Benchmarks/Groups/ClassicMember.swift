@@ -114,4 +114,16 @@ struct ClassicMember: GroupMember {
             throw BenchmarkFailed("a heartbeat: error \(response.errorCode)")
         }
     }
+
+    func commit(_ offset: Int64, topic: String, partition: Int) throws(BenchmarkFailed) {
+        var request = OffsetCommitRequest()
+        request.groupId = group
+        request.memberId = id
+        request.generationIdOrMemberEpoch = generation
+        request.topics = [.init(topic, partitions: partition..<partition + 1, offset: offset)]
+        let response = try client.call(request, version: KafkaClient.commitVersion)
+        guard response.firstError == 0 else {
+            throw BenchmarkFailed("a commit: error \(response.firstError)")
+        }
+    }
 }

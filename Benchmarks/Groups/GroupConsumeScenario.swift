@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import ApusWireProtocol
 
 /// Four consumers of one group, a partition and a connection each, that read everything: fetches of
 /// up to 1 MiB, heartbeats and commits as often as while reading 100 MB a second.
@@ -67,26 +66,12 @@ struct GroupConsumeScenario: Scenario {
                 }
                 if commits.areDue(at: bytes) {
                     for (index, member) in members.enumerated() {
-                        try commit(readers[index].offset, partition: index, by: member)
+                        try member.commit(readers[index].offset, topic: topic, partition: index)
                     }
                 }
             }
         }
         return perGB(seconds, bytes)
-    }
-
-    private static func commit(
-        _ offset: Int64, partition: Int, by member: ClassicMember
-    ) throws(BenchmarkFailed) {
-        var request = OffsetCommitRequest()
-        request.groupId = member.group
-        request.memberId = member.id
-        request.generationIdOrMemberEpoch = member.generation
-        request.topics = [.init(topic, partitions: partition..<partition + 1, offset: offset)]
-        let response = try member.client.call(request, version: KafkaClient.commitVersion)
-        guard response.firstError == 0 else {
-            throw BenchmarkFailed("a commit: error \(response.firstError)")
-        }
     }
 }
 
