@@ -11,7 +11,8 @@ enum CommandLineTool {
         BalancePlanScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
-        GroupConsumeScenario(), ShareScenario(), TransactionsScenario(), ReplicationScenario.latency,
+        GroupConsumeScenario(), ShareScenario(), TransactionsScenario(),
+        ReplicationScenario.latency,
         ReplicationScenario.throughput, ReplicationScenario.idle, CostsScenario(),
     ]
 

@@ -6,14 +6,16 @@ internal import Synchronization
 /// is a consumer group's one member that fetches the same batches one at a time, and commits after each.
 struct ShareScenario: Scenario {
     let name = "groups-share"
-    let summary = "records accepted a second and broker CPU a record, for 1, 10 and 100 workers on one partition"
+    let summary =
+        "records accepted a second and broker CPU a record, for 1, 10 and 100 workers on one partition"
 
     private static let topic = "queue"
     private static let batchRecords = 100
     private static let valueBytes = 100
     /// The window has room for a batch for each of 100 workers.
     private static let settings = [
-        "group.share.max.partition.max.record.locks=10000", "group.share.partition.max.record.locks=10000",
+        "group.share.max.partition.max.record.locks=10000",
+        "group.share.partition.max.record.locks=10000",
         "group.initial.rebalance.delay.ms=0",
     ]
 
@@ -26,48 +28,65 @@ struct ShareScenario: Scenario {
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         try bench.withDirectory { (directory) throws(BenchmarkFailed) in
             let broker = try bench.startBroker(in: directory, Self.settings)
-            let member = try SettledGroups<ClassicMember>(broker, members: 1, groups: 1, topic: Self.topic)
-                .members[0]
+            let member = try SettledGroups<ClassicMember>(
+                broker, members: 1, groups: 1, topic: Self.topic
+            )
+            .members[0]
             let batches = bench.scaled(20_000)
             let batchBytes = try Self.load(batches, by: member.client)
             let records = batches * Self.batchRecords
 
-            func best(_ prepare: (Int) throws(BenchmarkFailed) -> () throws(BenchmarkFailed) -> Void)
+            func best(
+                _ prepare: (Int) throws(BenchmarkFailed) -> () throws(BenchmarkFailed) -> Void
+            )
                 throws(BenchmarkFailed) -> Pass
             {
                 var best = Pass()
                 for round in 0..<bench.rounds {
                     let (work, start) = (try prepare(round), monotonicSeconds())
-                    best.processorSeconds = min(best.processorSeconds, try broker.processorSeconds(of: work))
+                    best.processorSeconds = min(
+                        best.processorSeconds, try broker.processorSeconds(of: work))
                     best.seconds = min(best.seconds, monotonicSeconds() - start)
                 }
                 return best
             }
             func consumed(fetchBytes: Int) throws(BenchmarkFailed) -> Pass {
                 try best { _ in
-                    { () throws(BenchmarkFailed) in try Self.consume(records, fetchBytes, by: member) }
+                    { () throws(BenchmarkFailed) in
+                        try Self.consume(records, fetchBytes, by: member)
+                    }
                 }
             }
             func figures(_ what: String, _ pass: Pass, beside limit: Pass?) -> [Figure] {
                 let count = Double(records)
                 return [
-                    Figure(what: what, unit: "records/s", ours: count / pass.seconds, limit: limit.map { count / $0.seconds }),
                     Figure(
-                        what: what, unit: "CPU ns/record", ours: pass.processorSeconds * 1e9 / count,
+                        what: what, unit: "records/s", ours: count / pass.seconds,
+                        limit: limit.map { count / $0.seconds }),
+                    Figure(
+                        what: what, unit: "CPU ns/record",
+                        ours: pass.processorSeconds * 1e9 / count,
                         limit: limit.map { $0.processorSeconds * 1e9 / count },
                         budget: limit.map { _ in .ratioAtMost(3) }),
                 ]
             }
 
             let limit = try consumed(fetchBytes: batchBytes)
-            var all = figures("a consumer that fetches and commits 1 MiB at a time", try consumed(fetchBytes: 1 << 20), beside: nil)
+            var all = figures(
+                "a consumer that fetches and commits 1 MiB at a time",
+                try consumed(fetchBytes: 1 << 20), beside: nil)
             for count in [1, 10, 100] {
                 let pass = try best { (round) throws(BenchmarkFailed) in
                     let workers = try ShareWorker.join(
-                        count, group: "share-\(count)-\(round)", topic: Self.topic, by: member.client)
-                    return { () throws(BenchmarkFailed) in try Self.accept(records, by: workers, port: broker.port) }
+                        count, group: "share-\(count)-\(round)", topic: Self.topic,
+                        by: member.client)
+                    return { () throws(BenchmarkFailed) in
+                        try Self.accept(records, by: workers, port: broker.port)
+                    }
                 }
-                all += figures("\(count) \(count == 1 ? "worker" : "workers"), batches of 100", pass, beside: limit)
+                all += figures(
+                    "\(count) \(count == 1 ? "worker" : "workers"), batches of 100", pass,
+                    beside: limit)
             }
             try broker.stop()
             return all
@@ -75,25 +94,33 @@ struct ShareScenario: Scenario {
     }
 
     /// Returns the size of a batch.
-    private static func load(_ batches: Int, by client: KafkaClient) throws(BenchmarkFailed) -> Int {
+    private static func load(_ batches: Int, by client: KafkaClient) throws(BenchmarkFailed) -> Int
+    {
         var builder = RecordBatchBuilder()
         let (now, value) = (PosixClock().wall(), Bytes([UInt8](repeating: 1, count: valueBytes)))
         for _ in 0..<batchRecords { builder.append(timestamp: now, key: nil, value: value) }
-        guard let batch = try? builder.build() else { throw BenchmarkFailed("a batch cannot be built") }
+        guard let batch = try? builder.build() else {
+            throw BenchmarkFailed("a batch cannot be built")
+        }
         let frame = KafkaClient.produceFrame(topic: topic, batch)
         for _ in 0..<batches { _ = try client.produceFirst(frame) }
         return batch.count
     }
 
-    private static func consume(_ records: Int, _ fetchBytes: Int, by member: ClassicMember) throws(BenchmarkFailed) {
-        var reader = PartitionReader(socket: member.client.socket, topic: topic, partition: 0, fetchBytes: fetchBytes)
+    private static func consume(_ records: Int, _ fetchBytes: Int, by member: ClassicMember)
+        throws(BenchmarkFailed)
+    {
+        var reader = PartitionReader(
+            socket: member.client.socket, topic: topic, partition: 0, fetchBytes: fetchBytes)
         while reader.offset < records {
             _ = try reader.next()
             try member.commit(reader.offset, topic: topic, partition: 0)
         }
     }
 
-    private static func accept(_ records: Int, by workers: [ShareWorker], port: UInt16) throws(BenchmarkFailed) {
+    private static func accept(_ records: Int, by workers: [ShareWorker], port: UInt16)
+        throws(BenchmarkFailed)
+    {
         let progress = Progress()
         let deadline = monotonicSeconds() + 600
         onThreads(workers.count) { number in
@@ -109,7 +136,9 @@ struct ShareScenario: Scenario {
         }
         if let failure = progress.failure.withLock({ $0 }) { throw failure }
         let accepted = progress.accepted.load(ordering: .relaxed)
-        guard accepted == records else { throw BenchmarkFailed("\(accepted) of \(records) records were accepted") }
+        guard accepted == records else {
+            throw BenchmarkFailed("\(accepted) of \(records) records were accepted")
+        }
     }
 
     private final class Progress: Sendable {

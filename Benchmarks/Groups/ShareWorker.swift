@@ -18,7 +18,9 @@ struct ShareWorker: Sendable {
         var setting = IncrementalAlterConfigsRequest.AlterableConfig()
         (setting.name, setting.value) = ("share.auto.offset.reset", "earliest")
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName, resource.configs) = (groupResource, group, [setting])
+        (resource.resourceType, resource.resourceName, resource.configs) = (
+            groupResource, group, [setting]
+        )
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
         let response = try client.call(request, version: 1)
@@ -28,7 +30,9 @@ struct ShareWorker: Sendable {
         var workers = (0..<count).map { _ in Self(group: group) }
         let deadline = monotonicSeconds() + 120
         while workers.contains(where: { $0.topicID == nil }) {
-            guard monotonicSeconds() < deadline else { throw BenchmarkFailed("the group does not settle") }
+            guard monotonicSeconds() < deadline else {
+                throw BenchmarkFailed("the group does not settle")
+            }
             for index in workers.indices { try workers[index].heartbeat(topic, by: client) }
             pause(milliseconds: 20)
         }
@@ -37,7 +41,8 @@ struct ShareWorker: Sendable {
 
     private init(group: String) { self.group = group }
 
-    private mutating func heartbeat(_ topic: String, by client: KafkaClient) throws(BenchmarkFailed) {
+    private mutating func heartbeat(_ topic: String, by client: KafkaClient) throws(BenchmarkFailed)
+    {
         var request = ShareGroupHeartbeatRequest()
         (request.groupId, request.memberId, request.memberEpoch) = (group, id, epoch)
         request.subscribedTopicNames = [topic]
@@ -73,10 +78,13 @@ struct ShareWorker: Sendable {
             let response = try client.call(request, version: Self.version)
             let part = response.responses.first?.partitions.first ?? .init()
             let codes = [response.errorCode, part.errorCode, part.acknowledgeErrorCode]
-            guard codes == [0, 0, 0], part.acquiredRecords.allSatisfy({ $0.deliveryCount == 1 }) else {
+            guard codes == [0, 0, 0], part.acquiredRecords.allSatisfy({ $0.deliveryCount == 1 })
+            else {
                 throw BenchmarkFailed("a share fetch: errors \(codes), \(part.acquiredRecords)")
             }
-            guard goesOn(held.reduce(0) { $0 + Int($1.lastOffset - $1.firstOffset) + 1 }) else { return }
+            guard goesOn(held.reduce(0) { $0 + Int($1.lastOffset - $1.firstOffset) + 1 }) else {
+                return
+            }
             held = part.acquiredRecords
             request.shareSessionEpoch += 1
         }

@@ -37,7 +37,8 @@ struct BrokerSeedTests {
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
             .anonymousCopies, .ignoredMinimum, .uncleanElection,
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
-            .uncommittedReads, .offsetsOutside,
+            .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
+            .droppedLetters, .resetShareState,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
             .ignoredSuccessor, .epochOutsideLock, .verificationLostInMove,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:

@@ -70,7 +70,9 @@ final class ResetShareState: Tampering {
             let topic = write.topics.first, let written = topic.partitions.first
         else { return .pass(request.frame) }
         var part = InitializeShareGroupStateRequest.PartitionData()
-        (part.partition, part.stateEpoch, part.startOffset) = (written.partition, written.stateEpoch + 1, 0)
+        (part.partition, part.stateEpoch, part.startOffset) = (
+            written.partition, written.stateEpoch + 1, 0
+        )
         var entry = InitializeShareGroupStateRequest.InitializeStateData()
         (entry.topicId, entry.partitions) = (topic.topicId, [part])
         var reset = InitializeShareGroupStateRequest()

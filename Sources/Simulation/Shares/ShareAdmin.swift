@@ -41,7 +41,8 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
     private func configure() {
         link.askAnyone(rules.request, version: 1) { [self] result in
             let response = try? result.get().responses.first
-            guard succeeded(response?.errorCode, "configuring (\(response?.errorMessage ?? ""))") else {
+            guard succeeded(response?.errorCode, "configuring (\(response?.errorMessage ?? ""))")
+            else {
                 return stepLater()
             }
             isReady = true
@@ -68,7 +69,9 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
         link.ask(coordinator, request, version: 1) { [self] result in
             let found = try? result.get().groups.first
             offsets = [:]
-            if succeeded(found?.errorCode, "DescribeShareGroupOffsets", allowing: [.groupIdNotFound]) {
+            if succeeded(
+                found?.errorCode, "DescribeShareGroupOffsets", allowing: [.groupIdNotFound])
+            {
                 for part in found?.topics.flatMap(\.partitions) ?? []
                 where succeeded(part.errorCode, "describing a partition") {
                     offsets[Int(part.partitionIndex)] = part

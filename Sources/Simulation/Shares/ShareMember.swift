@@ -60,7 +60,9 @@ final class ShareMember: SideClient, @unchecked Sendable {
         if isSteady || random.chance(4) { refreshLeaders() }
         let coordinator = scene.nodes.coordinator(of: ShareRules.group)?.leader
         var request = ShareGroupHeartbeatRequest()
-        (request.groupId, request.memberId, request.memberEpoch) = (ShareRules.group, memberID, epoch)
+        (request.groupId, request.memberId, request.memberEpoch) = (
+            ShareRules.group, memberID, epoch
+        )
         if !isSteady, epoch > 0, random.chance(12) {
             let isOrderly = random.chance(2)
             scene.trace?(.info, "\(memberID) \(isOrderly ? "leaves" : "dies")")

@@ -28,7 +28,10 @@ final class ShareProducer: SideClient, @unchecked Sendable {
         // The largest batches are wider than the window.
         let count = 1 + random.below(random.chance(25) ? 150 : [3, 20][random.below(2)])
         let records = (0..<Int32(count)).map {
-            (key: Bytes?.none, value: RecordMark(producer: 0, number: nextNumber + $0).encoded(padding: 0))
+            (
+                key: Bytes?.none,
+                value: RecordMark(producer: 0, number: nextNumber + $0).encoded(padding: 0)
+            )
         }
         nextNumber += Int32(count)
         let batch = RecordBatchBuilder.batch(records, at: scene.agenda.clock.wall())
@@ -36,11 +39,15 @@ final class ShareProducer: SideClient, @unchecked Sendable {
         request.timeoutMs = 1000
         link.ask(leader, request, version: 12) { [self] result in
             let response = try? result.get().responses.first?.partitionResponses.first
-            guard succeeded(response?.errorCode, "Produce"), let response else { return stepLater() }
+            guard succeeded(response?.errorCode, "Produce"), let response else {
+                return stepLater()
+            }
             progress += 1
             guard ledger.rules.deletesRecords, random.chance(12) else { return stepLater() }
             let end = response.baseOffset + Int64(count)
-            delete(index, below: max(end - Int64(random.below([1, 60][random.below(2)])), 0), at: leader)
+            delete(
+                index, below: max(end - Int64(random.below([1, 60][random.below(2)])), 0),
+                at: leader)
         }
     }
 

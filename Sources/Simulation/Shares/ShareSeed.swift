@@ -61,10 +61,15 @@ package final class ShareSeed: NodesSeed {
             rules.hasTransactions
             ? TransactionWorker(
                 role, number: 0,
-                of: ReplicatedTopic(ShareRules.topic, partitions: rules.partitions, judge: scene.judge),
+                of: ReplicatedTopic(
+                    ShareRules.topic, partitions: rules.partitions, judge: scene.judge),
                 TransactionLedger(judge: scene.judge), in: scene, seed: random.next()) : nil
-        let topics = [ShareRules.topic, ShareRules.stateTopic, ShareRules.topic, "__consumer_offsets"]
-        churn = isInterleaved || random.chance(4) ? Churn(of: topics, in: scene, seed: random.next()) : nil
+        let topics = [
+            ShareRules.topic, ShareRules.stateTopic, ShareRules.topic, "__consumer_offsets",
+        ]
+        churn =
+            isInterleaved || random.chance(4)
+            ? Churn(of: topics, in: scene, seed: random.next()) : nil
         plan = FaultPlan(
             pace: [300...1500, 1000...4000, 3000...8000][random.below(3)],
             duration: Int64(6000 + random.below(8000)), &random)
@@ -108,7 +113,9 @@ package final class ShareSeed: NodesSeed {
             batches: ledger.histories.reduce(0) { $0 + $1.confirmedCount })
     }
 
-    private var clients: [SideClient] { [producer] + members + readers + (churn.map { [$0] } ?? []) }
+    private var clients: [SideClient] {
+        [producer] + members + readers + (churn.map { [$0] } ?? [])
+    }
 
     // MARK: Phases
 
@@ -150,17 +157,22 @@ package final class ShareSeed: NodesSeed {
             for (index, stored) in ledger.stored.enumerated() {
                 let end = log(of: ShareRules.topic, index)?.batches.last?.end
                 let told = admin.offsets[index]
-                if told?.lag == 0, told?.startOffset == stored.start, stored.start == end ?? stored.start {
+                if told?.lag == 0, told?.startOffset == stored.start,
+                    stored.start == end ?? stored.start
+                {
                     continue
                 }
-                return "the lag of partition \(index) returns to 0: it is \(told?.lag ?? -1), from offset "
+                return
+                    "the lag of partition \(index) returns to 0: it is \(told?.lag ?? -1), from offset "
                     + "\(told?.startOffset ?? -1); \(stored.start) is stored, and the log ends at \(end ?? -1)"
             }
             return nil
         }
         do throws(BatchError) {
             var logs: [[LoggedRecord]] = []
-            for index in ledger.histories.indices { logs.append(try records(of: ShareRules.topic, index)) }
+            for index in ledger.histories.indices {
+                logs.append(try records(of: ShareRules.topic, index))
+            }
             ledger.audit(logs, letters: try records(of: ShareRules.deadLetterTopic, 0))
         } catch {
             scene.judge.accuse("a log cannot be read: \(error)")

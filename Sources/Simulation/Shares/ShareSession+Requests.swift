@@ -45,7 +45,9 @@ extension ShareSession {
             guard let response, succeeded(response.errorCode, acknowledgements, wasInDoubt) else {
                 return
             }
-            let codes = response.responses.flatMap(\.partitions).map { ($0.partitionIndex, $0.errorCode) }
+            let codes = response.responses.flatMap(\.partitions).map {
+                ($0.partitionIndex, $0.errorCode)
+            }
             settle(acknowledgements, codes, exchanges)
         }
     }
@@ -80,12 +82,15 @@ extension ShareSession {
             }
             guard succeeded(response.errorCode, acknowledgements, wasInDoubt) else { return }
             let parts = response.responses.flatMap(\.partitions)
-            settle(acknowledgements, parts.map { ($0.partitionIndex, $0.acknowledgeErrorCode) }, exchanges)
+            settle(
+                acknowledgements, parts.map { ($0.partitionIndex, $0.acknowledgeErrorCode) },
+                exchanges)
             let count = parts.reduce(0) { $0 + take($1, exchanges[Int($1.partitionIndex)]) }
             let isExact = habits.isRecordLimit || request.isRenewAck
             scene.judge.require(
                 count == 0 || !wanted.isEmpty && (!isExact || count <= request.maxRecords),
-                "\(memberID) gets \(count) records, and asked for \(request.maxRecords) of \(wanted)")
+                "\(memberID) gets \(count) records, and asked for \(request.maxRecords) of \(wanted)"
+            )
             scene.judge.require(
                 count == 0 || response.acquisitionLockTimeoutMs == ledger.rules.lockDuration,
                 "\(memberID) is told that locks last \(response.acquisitionLockTimeoutMs) ms")
@@ -108,7 +113,9 @@ extension ShareSession {
     // MARK: Responses
 
     /// Takes the code of a whole response.
-    private func succeeded(_ code: Int16, _ acknowledgements: Acknowledgements, _ wasInDoubt: Bool) -> Bool {
+    private func succeeded(_ code: Int16, _ acknowledgements: Acknowledgements, _ wasInDoubt: Bool)
+        -> Bool
+    {
         if code == 0 { return true }
         scene.trace?(.debug, "\(memberID) gets error \(code) from node \(node.id)")
         switch ErrorCode(rawValue: code) {
@@ -138,7 +145,8 @@ extension ShareSession {
     private func take(_ part: ShareFetchResponse.PartitionData, _ fetch: ShareExchange) -> Int {
         let history = ledger.histories[Int(part.partitionIndex)]
         if !member.succeeded(part.errorCode, "ShareFetch") {
-            scene.trace?(.debug, "\(memberID): error \(part.errorCode) in partition \(history.partition)")
+            scene.trace?(
+                .debug, "\(memberID): error \(part.errorCode) in partition \(history.partition)")
             member.refreshLeaders()
             isHeldBack = true
         }
@@ -158,11 +166,13 @@ extension ShareSession {
                 rest = rest.drop { $0.offset < offset }
                 // The log has no gaps, so a client would take a missing record for a compacted one.
                 guard let record = rest.popFirst(), record.offset == offset else {
-                    scene.judge.accuse("\(history.name(offset)) is acquired twice or without its record")
+                    scene.judge.accuse(
+                        "\(history.name(offset)) is acquired twice or without its record")
                     return count
                 }
                 held[history.partition][offset] = history.deliver(
-                    offset, count: range.deliveryCount, value: record.isControl ? nil : record.value,
+                    offset, count: range.deliveryCount,
+                    value: record.isControl ? nil : record.value,
                     by: fetch)
                 count += 1
             }

@@ -111,7 +111,8 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
     }
 
     private func connect() {
-        let link = ClientLink(memberID, to: self.node.endpoint, network: scene.clients, judge: scene.judge)
+        let link = ClientLink(
+            memberID, to: self.node.endpoint, network: scene.clients, judge: scene.judge)
         links.append(link)
         link.start(for: self)
     }
@@ -171,7 +172,8 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
                 let isPoison = delivery.offset % 61 == 7 && choice == .accept
                 let isGap = history.records[delivery.offset]?.value == nil
                 guard let type = isGap ? .gap : isPoison ? .release : choice else { continue }
-                found[history.partition, default: []].append(history.acknowledge(delivery, as: type))
+                found[history.partition, default: []].append(
+                    history.acknowledge(delivery, as: type))
                 if type != .renew { held[history.partition][delivery.offset] = nil }
             }
         }

@@ -49,7 +49,8 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
         for record in try LoggedRecord.all(in: bytes) where record.offset >= position {
             position = record.offset + 1
             var key = ByteReader(record.key ?? .empty)
-            switch try ShareRecord(recordType: try key.readInt16(), key: &key, value: record.value) {
+            switch try ShareRecord(recordType: try key.readInt16(), key: &key, value: record.value)
+            {
             case .shareSnapshot(let key, let value?)?:
                 ledger.stored[Int(key.partition)].replay(value)
                 scene.trace?(.debug, "stored for partition \(key.partition): \(value)")

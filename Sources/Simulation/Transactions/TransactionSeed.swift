@@ -194,7 +194,8 @@ extension TransactionSeed {
                 flushes ? [.nothing, .random(seed: random.next())][random.below(2)] : .everything)
             startLater(node)
         case .isolate:
-            scene.isolate(node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
+            scene.isolate(
+                node, milliseconds: Int64(random.below([300, 3000, 15_000][random.below(3)])))
         case .disconnect: scene.fabric.cutOne(notices: .both)
         }
     }

@@ -18,7 +18,8 @@ struct SeedOptions {
             case "--trace": traces = true
             case "--interleave":
                 guard [.cluster, .transactions, .shares].contains(subject) else {
-                    throw InvalidOption(description: "--interleave is for cluster, transactions and shares")
+                    throw InvalidOption(
+                        description: "--interleave is for cluster, transactions and shares")
                 }
                 isInterleaved = true
             case "--seed":

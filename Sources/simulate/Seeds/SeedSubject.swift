@@ -17,7 +17,8 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .shares, .client: Sabotage.allCases.map(\.rawValue)
+        case .broker, .cluster, .balance, .transactions, .shares, .client:
+            Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
     }
