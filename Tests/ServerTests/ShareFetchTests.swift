@@ -319,6 +319,42 @@ import Testing
         #expect(try queue.admin.values("dlq.t", from: 0) == ["a"])
     }
 
+    @Test("a dead letter that keeps failing does not repeat those before it")
+    func deadLetterProgress() throws {
+        // Each letter is a batch. The second has no copy, and so no key, which compaction needs.
+        let values = [500, 900].map { String(repeating: "x", count: $0) }
+        let queue = try Queue([values])
+        try queue.admin.createTopic(
+            "dlq.t",
+            settings: [
+                ("errors.deadletterqueue.group.enable", "true"), ("cleanup.policy", "compact"),
+                ("max.message.bytes", "1000"),
+            ])
+        try queue.set("errors.deadletterqueue.topic.name", "dlq.t")
+        try queue.set("errors.deadletterqueue.copy.record.enable", "true")
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-1×1"])
+        #expect(try worker.acknowledge(0...1, as: [3]) == .noError)
+        try eventually { queue.fixture.log.all.count { $0.contains("dead letters for") } >= 2 }
+        #expect(try queue.admin.values("dlq.t", from: 0).map { $0 == values[0] } == [true])
+    }
+
+    @Test("the acknowledgements of a partition that is named twice still fail together")
+    func namedTwice() throws {
+        let queue = try Queue([["a", "b"]])
+        let worker = try queue.worker("1")
+        #expect(try worker.fetch().acquired == ["0-1×1"])
+        func code(_ first: Int64, _ second: Int64) throws -> Int16? {
+            var request = worker.request(acknowledging: first...first)
+            request.topics += request.topics
+            request.topics[1].partitions[0].acknowledgementBatches[0].firstOffset = second
+            request.topics[1].partitions[0].acknowledgementBatches[0].lastOffset = second
+            return try worker.call(request).onlyPartition?.acknowledgeErrorCode
+        }
+        #expect(try code(0, 9) == ErrorCode.invalidRequest.rawValue && queue.storedStart() == 0)
+        #expect(try code(0, 1) == 0 && queue.storedStart() == 2)
+    }
+
     @Test("ACLs and the fetch quota are checked before records are acquired")
     func checkedFirst() throws {
         let fixture = try SecureFixture(Self.settings)

@@ -1,4 +1,5 @@
 import ApusCoordinatorShards
+import ApusMetadata
 import ApusPrimitives
 import ApusReplication
 import ApusWireProtocol
@@ -45,6 +46,25 @@ import Testing
         }
         _ = try table.advance(first, epoch: -1, changes: nil)
         #expect(try table.open(second, on: 2, with: keys(0, 1, 2), limit: 9).partitions.count == 3)
+    }
+
+    @Test("a long group id, which is hashed with each partition, leaves room for fewer partitions")
+    func longGroupID() throws {
+        var request = ShareFetchRequest()
+        (request.groupId, request.memberId) = (String(repeating: "g", count: 32_767), "a")
+        request.topics = [.init()]
+        request.topics[0].partitions = (0..<513).map { index in
+            .with { $0.partitionIndex = index }
+        }
+        #expect(throws: Refusal.self) { _ = try ShareRequest(request) }
+
+        request.topics[0].partitions.removeLast()
+        let parsed = try ShareRequest(request)
+        var table = ShareSessionTable()
+        _ = try table.open(parsed.member, on: 1, with: parsed.changes?.added ?? [], limit: 1)
+        #expect(throws: Refusal.self) {
+            _ = try table.advance(parsed.member, epoch: 1, changes: (keys(512), []))
+        }
     }
 
     @Test("one of a hundred waiting fetches is woken, and wakes the next when it leaves")

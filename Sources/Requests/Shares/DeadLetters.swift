@@ -25,6 +25,7 @@ struct DeadLetter: Equatable, Sendable {
 /// background thread, because copies are read from the disk.
 struct DeadLetters: Sendable {
     typealias Done = @Sendable (Refusal?) -> Void
+    typealias Progress = @Sendable (_ letterCount: Int) -> Void
 
     /// How long another broker may wait for its replicas, in milliseconds.
     private static let timeout: Int32 = 10_000
@@ -45,11 +46,13 @@ struct DeadLetters: Sendable {
 
     /// Makes one attempt. From any thread that holds no lock.
     ///
-    /// - Parameter done: called once, on any thread, maybe before this returns; with nil when all letters
-    ///   are committed. After a failure some of them may be written.
+    /// - Parameters:
+    ///   - progress: called for each batch that is committed, so that a retry can leave its letters out.
+    ///   - done: called once, on any thread, maybe before this returns; with nil when all letters are
+    ///     committed. After a failure the next batch may be written too.
     func write(
         _ letters: [DeadLetter], of key: SharePartitionKey, settings: ShareGroupSettings,
-        _ done: @escaping Done
+        progress: @escaping Progress = { _ in }, _ done: @escaping Done
     ) {
         guard let topic = settings.deadLetterTopic else {
             return done(Refusal(.invalidConfig, "the group has no dead-letter topic"))
@@ -60,7 +63,7 @@ struct DeadLetters: Sendable {
         let start: @Sendable () -> Void = {
             do throws(Refusal) {
                 let (batches, target) = try plan(letters, of: key, to: topic, settings)
-                send(batches, to: target, done)
+                send(batches, to: target, progress, done)
             } catch {
                 done(error)
             }
@@ -103,19 +106,23 @@ struct DeadLetters: Sendable {
     }
 
     private func send(
-        _ batches: DeadLetterBatches, to target: TopicPartition, _ done: @escaping Done
+        _ batches: DeadLetterBatches, to target: TopicPartition, _ progress: @escaping Progress,
+        _ done: @escaping Done
     ) {
         if batches.isEmpty { return done(nil) }
         let isAccepted = world.background.submit(to: .requests) {
             do throws(Refusal) {
                 let (batch, rest) = try batches.next(at: world.clock.wall())
                 produce(batch.bytes, to: target) { refusal in
-                    guard let refusal else { return send(rest, to: target, done) }
+                    guard let refusal else {
+                        progress(batch.letterCount)
+                        return send(rest, to: target, progress, done)
+                    }
                     // The leader may have another limit than this broker, or recompress the batch.
                     guard [.messageTooLarge, .recordListTooLarge].contains(refusal.code),
                         let smaller = batches.smaller(than: batch)
                     else { return done(refusal) }
-                    send(smaller, to: target, done)
+                    send(smaller, to: target, progress, done)
                 }
             } catch {
                 done(error)

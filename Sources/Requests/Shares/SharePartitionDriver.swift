@@ -229,21 +229,22 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
                 cause: $0.wasRejected ? .rejected : .deliveryLimit)
         }
         let count = ranges.reduce(0) { $0 + Int($1.last.distance(from: $1.first)) + 1 }
-        context.deadLetters.write(letters, of: key, settings: settings) { [self] refusal in
+        let committed = Guarded(0)
+        context.deadLetters.write(letters, of: key, settings: settings) { more in
+            committed.withLock { $0 += more }
+        } _: { [self] refusal in
+            let written = committed.withLock { $0 }
             context.totals.withLock {
-                if refusal == nil {
-                    $0.deadLetters += count
-                } else {
-                    $0.failedDeadLetterWrites += 1
-                }
+                $0.deadLetters += written
+                if refusal != nil { $0.failedDeadLetterWrites += 1 }
             }
             if let refusal {
                 context.world.log(
                     .warn,
-                    "cannot write \(count) dead letters for \(partition.id) of share group "
+                    "cannot write \(count - written) dead letters for \(partition.id) of share group "
                         + "\(key.group.debugDescription), and will try again: \(refusal.message)")
             }
-            advance { $0.didWriteLetters(ranges, failed: refusal != nil, at: $1) }
+            advance { $0.didWriteLetters(ranges, count: written, at: $1) }
         }
     }
 }

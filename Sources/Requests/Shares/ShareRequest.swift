@@ -6,20 +6,22 @@ internal import ApusWireProtocol
 struct ShareRequest: Sendable {
     struct Acknowledged: Sendable {
         let key: SharePartitionKey
-        let acknowledgements: Result<Acknowledgements, Refusal>
+        var acknowledgements: Result<Acknowledgements, Refusal>
     }
 
     let member: ShareMember
     let epoch: Int32
+    /// One for each partition, however often the request names it.
     private(set) var acknowledged: [Acknowledged] = []
+    private var positions: [SharePartitionKey: Int] = [:]
     /// To the session's partitions; nil for a ShareAcknowledge.
     private(set) var changes: (added: [SharePartitionKey], forgotten: [SharePartitionKey])?
 
     init(_ request: ShareFetchRequest) throws(Refusal) {
         member = try ShareMember(group: request.groupId, id: request.memberId)
         epoch = request.shareSessionEpoch
-        try Self.check(request.topics.reduce(0) { $0 + $1.partitions.count })
-        try Self.check(request.forgottenTopicsData.reduce(0) { $0 + $1.partitions.count })
+        try check(request.topics.reduce(0) { $0 + $1.partitions.count })
+        try check(request.forgottenTopicsData.reduce(0) { $0 + $1.partitions.count })
         var added: [SharePartitionKey] = []
         for topic in request.topics {
             for partition in topic.partitions {
@@ -56,7 +58,7 @@ struct ShareRequest: Sendable {
         if epoch == 0 {
             throw Refusal(.invalidShareSessionEpoch, "only a ShareFetch opens a share session")
         }
-        try Self.check(request.topics.reduce(0) { $0 + $1.partitions.count })
+        try check(request.topics.reduce(0) { $0 + $1.partitions.count })
         for topic in request.topics {
             for partition in topic.partitions {
                 add(
@@ -67,11 +69,11 @@ struct ShareRequest: Sendable {
         }
     }
 
-    private static func check(_ partitionCount: Int) throws(Refusal) {
-        if partitionCount <= ShareSessionTable.partitionLimit { return }
+    private func check(_ partitionCount: Int) throws(Refusal) {
+        if partitionCount <= member.partitionLimit { return }
         throw Refusal(
             .invalidRequest,
-            "a request may list \(ShareSessionTable.partitionLimit) partitions at most")
+            "a request may list \(member.partitionLimit) partitions at most")
     }
 
     private func key(_ topic: TopicID, _ index: Int32) -> SharePartitionKey {
@@ -81,15 +83,24 @@ struct ShareRequest: Sendable {
     private mutating func add(
         _ batches: [some AcknowledgedBatch], of key: SharePartitionKey, isRenewal: Bool
     ) {
+        let position = positions[key] ?? acknowledged.count
+        if position == acknowledged.count {
+            positions[key] = position
+            acknowledged.append(
+                Acknowledged(key: key, acknowledgements: .success(.init(isRenewal: isRenewal))))
+        }
         let parsed = Result { () throws(Refusal) in
-            var all = Acknowledgements(isRenewal: isRenewal)
+            // Taken out, so that adding to it does not copy it.
+            var all = try exchange(
+                &acknowledged[position].acknowledgements, with: .success(.init())
+            ).get()
             for batch in batches {
                 try all.add(
                     first: batch.firstOffset, last: batch.lastOffset, types: batch.acknowledgeTypes)
             }
             return all
         }
-        acknowledged.append(Acknowledged(key: key, acknowledgements: parsed))
+        acknowledged[position].acknowledgements = parsed
     }
 }
 

@@ -17,6 +17,9 @@ struct ShareMember: Hashable, Comparable, Sendable {
         (self.group, self.id) = (group.exact, id.exact)
     }
 
+    /// Of its session, and of one request. The group id is hashed with each partition, on the event loop.
+    var partitionLimit: Int { min(20_000, (16 << 20) / group.text.utf8.count) }
+
     static func < (left: Self, right: Self) -> Bool {
         (left.group, left.id) < (right.group, right.id)
     }
@@ -50,8 +53,7 @@ struct ShareSessionTable: Sendable {
         var fetchCount = 0
     }
 
-    static let partitionLimit = 20_000
-    /// For all sessions together.
+    /// Partitions of all sessions together.
     private let totalLimit: Int
     private var entries: [ShareMember: Entry] = [:]
     private var members: [UInt64: Set<ShareMember>] = [:]
@@ -109,7 +111,7 @@ struct ShareSessionTable: Sendable {
                 partitions.removeAll { gone.contains($0.key) }
             }
             let total = partitionCount - entry.partitions.count + partitions.count
-            guard partitions.count <= Self.partitionLimit, total <= totalLimit else {
+            guard partitions.count <= member.partitionLimit, total <= totalLimit else {
                 throw Refusal(
                     .shareSessionLimitReached, "the share session has too many partitions")
             }

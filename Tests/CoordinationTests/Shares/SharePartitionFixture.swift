@@ -125,7 +125,7 @@ final class SharePartitionFixture {
 
     func finishLetters(failed: Bool = false) {
         guard let ranges = letters.take() else { return }
-        step { $0.didWriteLetters(ranges, failed: failed, at: now) }
+        step { $0.didWriteLetters(ranges, count: failed ? 0 : .max, at: now) }
     }
 
     func wait(_ milliseconds: Int64) {

@@ -101,6 +101,13 @@ import Testing
         #expect(odd.fetch() == ["0-2×1", "3-6×2"])
         odd.acknowledge(0...0, .accept)
         #expect(odd.write?.deliveryCompleteCount == .max)
+
+        // The metric adds these up.
+        let letters = Fixture([], stored: [(0 ... .max, .archiving, 1)]) {
+            $0.deadLetterTopic = "dlq.t"
+        }
+        letters.fetch()
+        #expect(letters.machine.archivingCount == Int(Int32.max))
     }
 
     // MARK: Acknowledging
@@ -191,6 +198,20 @@ import Testing
         share.acknowledge(2...2, .accept)
         share.wait(50)
         #expect(share.write?.ranges == [] && share.write?.startOffset == Offset(3))
+    }
+
+    @Test("a new session does not stop the lending of released records while writes fail")
+    func shrinkingAfterJoin() {
+        let share = Fixture([0...2, 3...5])
+        share.fetch(3)
+        share.acknowledge(0...2, .release, .accept, .release)
+        share.step { $0.sessionJoined() }
+        for _ in 0..<3 {
+            share.finishWrite(.coordinatorNotAvailable)
+            share.wait(1000)
+        }
+        #expect(share.fetch(1) == ["0-0×2", "2-2×2"])
+        #expect(share.fetch() == [])
     }
 
     @Test("a fenced write discards the state, which the next fetch loads again")

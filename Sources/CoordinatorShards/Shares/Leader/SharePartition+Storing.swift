@@ -47,6 +47,9 @@ extension SharePartition {
         switch phase {
         case .loading: effects.append(.read)
         case .choosing: effects.append(.chooseStart(settings.offsetReset))
+        // Writes may fail until more records are finished, and none is lent before the check.
+        case .active where needsCheck && storing.isFailing && unwrittenReplies.isEmpty:
+            effects.append(.read)
         case .active where hasUnwrittenChanges: effects.append(.write(takeChange()))
         case .active where needsCheck: effects.append(.read)
         // New records are lent only after a success, even if the failed write had nothing new.
@@ -67,12 +70,19 @@ extension SharePartition {
     ) {
         switch result {
         case .success(let stored):
-            storing.finish(failed: false, at: now)
             needsCheck = false
+            let start = stored.startOffset
+            let isOurs =
+                phase == .active && stored.stateEpoch == stateEpoch && start >= storedStart
+                && start.rawValue <= window.start
+            if isOurs, hasUnwrittenChanges {
+                // Only a write shows that writes succeed again.
+                storing.isRunning = false
+                return
+            }
+            storing.finish(failed: false, at: now)
+            if isOurs { return }
             if phase == .active {
-                let start = stored.startOffset
-                let isOurs = start >= storedStart && start.rawValue <= window.start
-                if isOurs, stored.stateEpoch == stateEpoch { return }
                 unload(Refusal(.notLeaderOrFollower, "the group's offsets have been reset"))
             }
             stateEpoch = stored.stateEpoch
@@ -157,20 +167,26 @@ extension SharePartition {
         effects.append(.writeLetters(letters, settings))
     }
 
-    /// - Parameter letters: those of the effect.
+    /// - Parameters:
+    ///   - letters: those of the effect.
+    ///   - count: how many of their records, from the first on, have a committed letter. The others are retried.
     package mutating func didWriteLetters(
-        _ letters: [Undeliverable], failed: Bool, at now: MonotonicTime
+        _ letters: [Undeliverable], count: Int, at now: MonotonicTime
     ) {
-        lettering.finish(failed: failed, at: now)
+        var (spans, rest) = ([ShareWindow.Span<Void>](), Int64(count))
+        for letter in letters {
+            let (first, size) = (
+                letter.first.rawValue, letter.last.distance(from: letter.first) + 1
+            )
+            // The state may have been replaced meanwhile.
+            if rest > 0, letter.last.rawValue < window.end {
+                spans.append(.init(first: first, last: first + min(size, rest) - 1, change: ()))
+            }
+            rest -= size
+        }
+        lettering.finish(failed: rest < 0, at: now)
         // Retries write no state, so only a read would show that the group has been deleted.
-        if failed {
-            needsCheck = phase == .active
-            return
-        }
-        // The state may have been replaced meanwhile.
-        let spans = letters.filter { $0.last.rawValue < window.end }.map {
-            ShareWindow.Span(first: $0.first.rawValue, last: $0.last.rawValue, change: ())
-        }
+        if rest < 0 { needsCheck = phase == .active }
         window.update(spans) { run, _ in if run.state == .archiving { run.settle(.archived) } }
     }
 }

@@ -127,7 +127,7 @@ package struct SharePartition: Sendable {
 
     /// The records that wait for their dead letters.
     package var archivingCount: Int {
-        window.runs.reduce(0) { $0 + ($1.state == .archiving ? Int($1.count) : 0) }
+        Int(Int32(clamping: window.runs.reduce(0) { $0 + ($1.state == .archiving ? $1.count : 0) }))
     }
 
     // MARK: Members
