@@ -37,6 +37,9 @@ extension ControllerMachine {
                 try checkDirection(of: update)
                 try checkSupport(of: name, at: level, context)
                 if level == self.level(of: name) { continue }
+                if name == SupportedFeatures.shares.name, self.level(of: name) == 0 {
+                    try checkShareStateTopic()
+                }
                 records.append(.featureLevel(.init(.init(name: name, level: level))))
                 if name == MetadataImage.eligibleLeadersFeature, level == 0 {
                     records += recordsOfLastInSync
@@ -169,6 +172,19 @@ extension ControllerMachine {
             }
             try check(controller.features, of: "Controller \(id)", have: name, at: level)
         }
+    }
+
+    /// Releases without share groups let users create a topic with this name. The share coordinator
+    /// could not load their records, and retention would delete its own.
+    private func checkShareStateTopic() throws(Refusal) {
+        let name = CoordinatorTopic.shareStates
+        guard image.topic(named: name) != nil,
+            image.configuration(of: ConfigResource(.topic, name))["retention.ms"] != "-1"
+        else { return }
+        throw Refusal(
+            .invalidUpdateVersion,
+            "Share groups store their state in \(name), and that topic lacks retention.ms=-1. If "
+                + "it holds other records, copy and delete it first.")
     }
 
     /// Eligible leader replicas stand in records that lower levels of `metadata.version` do not have.
