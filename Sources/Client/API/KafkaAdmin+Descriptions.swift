@@ -70,7 +70,7 @@ extension KafkaAdmin {
         public let id: String
         /// As Kafka names it, such as `Stable` or `Empty`.
         public let state: String
-        /// `classic`, `consumer` for KIP-848, or `share` for a share group.
+        /// `classic`, `consumer` for KIP-848, `share`, or `streams` for a group that Kafka has left.
         public let groupProtocol: String
         /// The assignor in use. Empty while there is none.
         public let assignor: String

@@ -140,9 +140,11 @@ extension GroupDescription {
             return .failure(error)
         }
         let isConsumer = group.protocolType == "consumer"
+        // Apus describes the streams groups that it keeps for Kafka in this way.
+        let isStreams = group.protocolType == "streams" && group.members.isEmpty
         return .success(
             GroupDescription(
-                id: group.groupId, kind: .classic, state: group.groupState,
+                id: group.groupId, kind: isStreams ? .streams : .classic, state: group.groupState,
                 assignor: group.protocolData, epoch: nil, coordinator: coordinator,
                 members: group.members.map { GroupMember($0, isConsumer: isConsumer) }
                     .sorted { $0.id.exact < $1.id.exact }))

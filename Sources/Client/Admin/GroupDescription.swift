@@ -25,7 +25,7 @@ package struct GroupListing: Sendable {
 /// A group with its members.
 package struct GroupDescription: Sendable {
     /// By Kafka's names.
-    package enum Kind: String, Sendable { case classic, consumer, share }
+    package enum Kind: String, Sendable { case classic, consumer, share, streams }
 
     package let id: String
     package let kind: Kind

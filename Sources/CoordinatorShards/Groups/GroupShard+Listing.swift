@@ -27,9 +27,17 @@ extension GroupShard {
     }
 
     /// A classic group as it stands. One that is not known is "dead", and from version 6 that is an
-    /// error (KIP-1043).
+    /// error (KIP-1043). A group that is not served has no API of its own here, so it is described
+    /// too: tools do not reset or delete a group that they cannot describe.
     package mutating func describeGroup(_ id: String, _ call: ShardCall) -> [GroupEffect] {
         var step = begin(at: call.now)
+        if let group = groups[id], case .unserved = group {
+            var answer = DescribeGroupsResponse.DescribedGroup()
+            (answer.groupId, answer.groupState) = (id, group.stateName)
+            answer.protocolType = group.protocolType
+            step.answer(call.ticket, .described(answer))
+            return step.effects
+        }
         guard case .classic(let group)? = groups[id] else {
             let isError = call.version >= 6
             var answer = DescribeGroupsResponse.DescribedGroup.refusal(

@@ -58,8 +58,8 @@ struct GroupResetOffsets: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let kind = try await kindOfEmptyGroup(session.admin)
-        var committed: [TopicPartition: CommittedOffset] = [:]
-        if kind != nil { committed = try await session.admin.offsets(ofGroup: group, kind) }
+        // Kafka describes a streams group as missing, and it has offsets all the same.
+        let committed = try await session.admin.offsets(ofGroup: group, kind)
         let partitions = try await partitions(session, committed)
         if partitions.isEmpty {
             throw ClientError.invalid(

@@ -50,6 +50,14 @@ struct UnservedGroupTests {
         #expect(world.logged == logged)
     }
 
+    @Test("are described as empty, because tools describe a group before they reset or delete it")
+    func described() throws {
+        let answer = try scenario(streams).groups.ask(version: 6) { $0.describeGroup("g", $1) }
+        let group = try #require(answer.content as? DescribeGroupsResponse.DescribedGroup)
+        #expect(group.errorCode == 0)
+        #expect([group.groupId, group.groupState, group.protocolType] == ["g", "Empty", "streams"])
+    }
+
     @Test("free their id when every record has a tombstone")
     func tombstones() throws {
         let gone = streams.map { EncodedRecord(key: $0.key, value: nil) }
