@@ -71,6 +71,9 @@ struct HeldRecords: Sendable {
 
     var canStart: Bool { waiting.count > 0 && running.count < concurrency && budget > 0 }
 
+    /// How many more records could ever be started.
+    var room: Int { budget - waiting.count }
+
     /// How many records to ask for now.
     var demand: Int {
         if waiting.bytes >= settings.readAheadBytes { return 0 }

@@ -88,6 +88,7 @@ extension ShareMachine {
         // These first: a record that the request released may be in the response again.
         settle(flight.acknowledgements, reply, lock)
         if flight.fetched.isEmpty { return }
+        sessions[broker]?.fetchedAt = now
         sessions[broker]?.quietUntil = flight.sentAt.adding(milliseconds: 20)
         var failure: ClientError?
         for partition in flight.fetched.sorted() {

@@ -103,7 +103,9 @@ struct ShareMachine: Sendable {
     mutating func advance(now: MonotonicTime) -> MonotonicTime? {
         var wake = WakeUpTime(after: now)
         if phase == .running { advanceMetadata(&wake) }
-        for broker in sessions.keys.sorted() { advanceSession(at: broker, &wake) }
+        // Near the limit not every leader can be asked, so they take turns.
+        let turns = sessions.map { ($0.value.fetchedAt, $0.key) }.sorted { $0 < $1 }
+        for (_, broker) in turns { advanceSession(at: broker, &wake) }
         // Last, so that whoever sees the member gone also sees its acknowledgements.
         if isClosed { group.leave(now: now) }
         _ = group.advance(
@@ -170,7 +172,9 @@ struct ShareMachine: Sendable {
         session.pending.removeAll { $0.expires <= now }
         var wanted: Set<SharedPartition> = []
         let demand = phase == .running ? held.demand : 0
-        if demand > 0, wake.isDue(session.quietUntil) {
+        // A record beyond the limit would be released, and lose one of its deliveries unread.
+        let room = sessions.values.reduce(held.room) { $0 - ($1.flight?.maxRecords ?? 0) }
+        if demand > 0, room > 0, wake.isDue(session.quietUntil) {
             wanted = routes[broker] ?? []
             for (partition, pauses) in troubles where !wake.isDue(pauses.retryAt) {
                 wanted.remove(partition)
@@ -179,7 +183,12 @@ struct ShareMachine: Sendable {
         // A ShareFetch would fetch from each partition that it acknowledges.
         if !wanted.isEmpty, session.pending.allSatisfy({ wanted.contains($0.partition) }) {
             // Every leader is asked at once, because any of them may have nothing.
-            let share = min((demand - 1) / routes.count + 1, settings.maxPollRecords)
+            let share = min((demand - 1) / routes.count + 1, settings.maxPollRecords, room)
+            var settings = settings
+            // A leader without records must not keep the others waiting for the last of the room.
+            if routes.count > 1, held.room <= demand {
+                settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(50))
+            }
             return session.fetch(wanted, maxRecords: share, now: now, settings)
         }
         if session.pending.isEmpty { return nil }

@@ -35,6 +35,7 @@ struct ShareSession: Sendable {
         let acknowledgements: [Acknowledgement]
         /// The partitions that it fetches from.
         var fetched: Set<SharedPartition> = []
+        var maxRecords = 0
         var isLast = false
         let sentAt: MonotonicTime
     }
@@ -54,6 +55,8 @@ struct ShareSession: Sendable {
     var backoff = RetryPauses()
     /// Bounds the rate of fetches if the leader responds at once without records.
     var quietUntil: MonotonicTime?
+    /// When the leader last responded to a fetch.
+    var fetchedAt = MonotonicTime(nanoseconds: .min)
 
     init(group: String, memberID: String) { (self.group, self.memberID) = (group, memberID) }
 
@@ -105,7 +108,8 @@ struct ShareSession: Sendable {
             (topic.topicId, topic.partitions) = ($0.id, $0.partitions.map(\.index))
             return topic
         }
-        flight = Flight(acknowledgements: pending, fetched: wanted, sentAt: now)
+        flight = Flight(
+            acknowledgements: pending, fetched: wanted, maxRecords: maxRecords, sentAt: now)
         (partitions, pending) = (wanted, [])
         return request
     }

@@ -55,7 +55,8 @@ struct UnservedGroupTests {
         let answer = try scenario(streams).groups.ask(version: 6) { $0.describeGroup("g", $1) }
         let group = try #require(answer.content as? DescribeGroupsResponse.DescribedGroup)
         #expect(group.errorCode == 0)
-        #expect([group.groupId, group.groupState, group.protocolType] == ["g", "Empty", "streams"])
+        #expect(
+            [group.groupId, group.groupState, group.protocolType] == ["g", "Empty", "streams"])
     }
 
     @Test("free their id when every record has a tombstone")
