@@ -40,7 +40,7 @@ struct BrokerSeedTests {
             .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
             .droppedLetters, .resetShareState,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
-            .ignoredSuccessor, .epochOutsideLock, .verificationLostInMove,
+            .ignoredSuccessor, .epochOutsideLock, .verificationLostInMove, .releaseAfterReopening,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             nil
         case .skippedSync: (changed, 12)

@@ -109,6 +109,10 @@ package final class ShareLeader: Sendable {
             session.end()
             for partition in change.released {
                 partitions[partition.key]?.advance { machine, _ in
+                    // The member may have opened another session by now, and acquired records in it. Then this
+                    // one counts as replaced. Nothing is acquired between the check and the release.
+                    let isReplaced = sessions.withLock { $0.contains(session.member) }
+                    if isReplaced, !isSabotaged("releaseAfterReopening") { return }
                     machine.release(session.member.id)
                 }
             }

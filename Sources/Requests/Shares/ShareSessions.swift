@@ -63,6 +63,8 @@ struct ShareSessionTable: Sendable {
 
     var count: Int { entries.count }
 
+    func contains(_ member: ShareMember) -> Bool { entries[member] != nil }
+
     /// - Parameter limit: `group.share.max.share.sessions`
     mutating func open(
         _ member: ShareMember, on connection: UInt64, with keys: [SharePartitionKey], limit: Int

@@ -136,6 +136,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case epochOutsideLock
     /// A move to another directory forgets the transactions that are being verified. `TransactionSeed` finds it.
     case verificationLostInMove
+    /// The end of a share session releases records of the member's next session. `ShareSeed` finds it.
+    case releaseAfterReopening
 
     // Work, see `isOfWork`
     /// All background jobs share two threads.
@@ -169,7 +171,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
         switch self {
         case .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
             .ignoredSuccessor, .droppedProposal, .lateTopicForShard, .decisionAfterLeadership,
-            .unreadCoordinator, .epochOutsideLock, .verificationLostInMove:
+            .unreadCoordinator, .epochOutsideLock, .verificationLostInMove, .releaseAfterReopening:
             true
         default: false
         }
