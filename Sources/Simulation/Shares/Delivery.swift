@@ -25,16 +25,19 @@ final class Delivery {
     let partition: Int
     let offset: Int64
     let count: Int16
+    let isControl: Bool
     let fetch: ShareExchange
     let received: MonotonicTime
     /// The broker must not take the record back before this time, while the session and the term last.
     var lockedUntil: MonotonicTime
 
     init(
-        partition: Int, offset: Int64, count: Int16, fetch: ShareExchange, received: MonotonicTime,
+        partition: Int, offset: Int64, count: Int16, isControl: Bool, fetch: ShareExchange,
+        received: MonotonicTime,
         lockedUntil: MonotonicTime
     ) {
         (self.partition, self.offset, self.count) = (partition, offset, count)
+        self.isControl = isControl
         (self.fetch, self.received, self.lockedUntil) = (fetch, received, lockedUntil)
     }
 

@@ -38,6 +38,8 @@ final class ShareHistory {
     /// The highest offset of a DeleteRecords. Nothing is promised of the records before it.
     var deletedBelow: Int64 = 0
     private(set) var confirmedCount = 0
+    /// The last loss of power, and the end of what it left of the log.
+    private var truncation: (end: Int64, at: MonotonicTime)?
 
     /// Milliseconds by which a broker's idea of the present may lag within one turn of its loop.
     private static let slack: Int64 = 50
@@ -52,6 +54,12 @@ final class ShareHistory {
         exchange.sent.adding(milliseconds: rules.lockDuration - Self.slack)
     }
 
+    /// Records are delivered before they are flushed, so a loss of power may give their offsets to others.
+    func truncate(to end: Int64) {
+        records = records.filter { $0.key < end }
+        truncation = (end, clock.monotonic())
+    }
+
     // MARK: Deliveries
 
     func lose(_ fetch: ShareExchange) { lostFetches.append((fetch.sent, clock.monotonic())) }
@@ -60,8 +68,10 @@ final class ShareHistory {
     func deliver(_ offset: Int64, count: Int16, value: Bytes?, by fetch: ShareExchange) -> Delivery
     {
         let delivery = Delivery(
-            partition: partition, offset: offset, count: count, fetch: fetch,
+            partition: partition, offset: offset, count: count, isControl: value == nil,
+            fetch: fetch,
             received: clock.monotonic(), lockedUntil: lockEnd(fetch))
+        if let truncation, offset >= truncation.end, fetch.sent <= truncation.at { return delivery }
         var record = records.removeValue(forKey: offset) ?? Record()
         if let problem = problem(of: delivery, after: record) {
             judge.accuse(

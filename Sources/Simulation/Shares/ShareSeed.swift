@@ -37,6 +37,7 @@ package final class ShareSeed: NodesSeed {
         seed: UInt64, sabotage: Sabotage = .none, isInterleaved: Bool = false,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
+        let isInterleaved = isInterleaved || sabotage.isRace
         var random = SeededRandom(seed: seed)
         let isAlone = seed % 5 == 0 && sabotage == .none
         let scene = try ClusterScene(
@@ -203,10 +204,20 @@ package final class ShareSeed: NodesSeed {
         case .stop: node.stop()
         case .isolate where scene.nodes.count == 1:
             node.losePower([.nothing, .random(seed: random.next())][random.below(2)])
+            forgetUnflushed()
         case .isolate: return scene.isolate(node, milliseconds: duration)
         case .pause: return node.pause(milliseconds: duration)
         case .disconnect: return scene.fabric.cutOne(notices: .both)
         }
         startLater(node)
+    }
+
+    private func forgetUnflushed() {
+        for history in ledger.histories {
+            let end = log(of: ShareRules.topic, history.partition)?.batches.last?.end
+            history.truncate(to: end ?? history.deletedBelow)
+        }
+        ledger.stored = ledger.histories.map { StoredShareState(of: $0) }
+        for reader in readers { reader.offsetsLost() }
     }
 }

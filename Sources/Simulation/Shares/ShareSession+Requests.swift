@@ -40,9 +40,8 @@ extension ShareSession {
         (request.shareSessionEpoch, request.isRenewAck) = (epoch, Self.renews(acknowledgements))
         request.topics = acknowledgements.isEmpty ? [] : [topic]
         trace("acknowledges", acknowledgements)
-        let wasInDoubt = isInDoubt
         send(request) { [self] response, exchanges in
-            guard let response, succeeded(response.errorCode, acknowledgements, wasInDoubt) else {
+            guard let response, succeeded(response.errorCode, acknowledgements) else {
                 return
             }
             let codes = response.responses.flatMap(\.partitions).map {
@@ -74,13 +73,12 @@ extension ShareSession {
         if epoch > 0, !forgotten.partitions.isEmpty { request.forgottenTopicsData = [forgotten] }
         partitions = wanted
         trace("fetches \(wanted), at most \(request.maxRecords)", acknowledgements)
-        let wasInDoubt = isInDoubt
         send(request) { [self, request] response, exchanges in
             guard let response else {
                 for index in wanted { ledger.histories[index].lose(exchanges[index]) }
                 return
             }
-            guard succeeded(response.errorCode, acknowledgements, wasInDoubt) else { return }
+            guard succeeded(response.errorCode, acknowledgements) else { return }
             let parts = response.responses.flatMap(\.partitions)
             settle(
                 acknowledgements, parts.map { ($0.partitionIndex, $0.acknowledgeErrorCode) },
@@ -113,14 +111,14 @@ extension ShareSession {
     // MARK: Responses
 
     /// Takes the code of a whole response.
-    private func succeeded(_ code: Int16, _ acknowledgements: Acknowledgements, _ wasInDoubt: Bool)
+    private func succeeded(_ code: Int16, _ acknowledgements: Acknowledgements)
         -> Bool
     {
         if code == 0 { return true }
         scene.trace?(.debug, "\(memberID) gets error \(code) from node \(node.id)")
         switch ErrorCode(rawValue: code) {
         case .shareSessionNotFound, .invalidShareSessionEpoch:
-            scene.judge.require(wasInDoubt, "\(memberID) loses its session with error \(code)")
+            scene.judge.require(mayBeGone, "\(memberID) loses its session with error \(code)")
             for (index, list) in acknowledgements { ledger.histories[index].withdraw(list) }
         default: scene.judge.accuse("\(memberID): a request fails with error \(code)")
         }

@@ -27,6 +27,8 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
     var held: [[Int64: Delivery]]
     /// The last response had an error, so it waits before the next request.
     var isHeldBack = false
+    /// The broker had a reason not to know the session or its epoch when it handled the last request.
+    private(set) var mayBeGone = false
     private var phase = Phase.idle
     /// The last one is in use.
     private var links: [ClientLink] = []
@@ -74,7 +76,7 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
     }
 
     /// A request that got no response may still reach the broker, and act on the next session.
-    var isInDoubt: Bool {
+    private var isInDoubt: Bool {
         guard let lastLoss else { return false }
         let before = scene.agenda.now.adding(milliseconds: -ShareLedger.settling)
         return lastLoss > before || node.hasPaused(since: max(lastLoss, before))
@@ -170,8 +172,9 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
                 if index == 0 || random.chance(4) { choice = choices[random.below(choices.count)] }
                 // Some records are never processed successfully.
                 let isPoison = delivery.offset % 61 == 7 && choice == .accept
-                let isGap = history.records[delivery.offset]?.value == nil
-                guard let type = isGap ? .gap : isPoison ? .release : choice else { continue }
+                guard let type = delivery.isControl ? .gap : isPoison ? .release : choice else {
+                    continue
+                }
                 found[history.partition, default: []].append(
                     history.acknowledge(delivery, as: type))
                 if type != .renew { held[history.partition][delivery.offset] = nil }
@@ -189,7 +192,7 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
         _ request: Request, done: @escaping (Request.Response?, [ShareExchange]) -> Void
     ) {
         guard let link = links.last else { return }
-        let (generation, wasInDoubt) = (generation, isInDoubt)
+        let (generation, wasInDoubt, run) = (generation, isInDoubt, node.runs)
         var exchanges = ledger.histories.map { history in
             let found = ledger.term(of: node, in: history.partition)
             return ShareExchange(
@@ -210,6 +213,8 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
             // After the last request comes 0, which opens the next session.
             epoch += 1
             if epoch == 0 || response == nil { forgetSession() }
+            // A broker that stops drops its sessions before its connections.
+            mayBeGone = wasInDoubt || !node.isUp || node.runs != run
             isHeldBack = false
             done(response, exchanges)
             stepLater(isHeldBack ? 100...300 : nil)

@@ -16,13 +16,21 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
         super.init("state-\(index)", pace: 100...400, in: scene, seed: seed)
     }
 
+    /// It may have read records that were not flushed.
+    override func offsetsLost() {
+        super.offsetsLost()
+        position = 0
+    }
+
     override func step() {
         guard let leader = partition(ShareRules.stateTopic, Int32(index))?.leader.rawValue
         else { return stepLater() }
         var request = CommittedRecords.request(ShareRules.stateTopic, index, from: position)
         request.topics[0].partitions[0].partitionMaxBytes = 1 << 20
-        link.ask(leader, request, version: 11) { [self] result in
-            guard let data = try? result.get().partition else { return stepLater() }
+        link.ask(leader, request, version: 11) { [self, era] result in
+            guard era == self.era, let data = try? result.get().partition else {
+                return stepLater()
+            }
             if data.errorCode == ErrorCode.offsetOutOfRange.rawValue { return skip(at: leader) }
             if succeeded(data.errorCode, "Fetch"), case .bytes(let bytes)? = data.records {
                 do { try replay(bytes) } catch { scene.judge.accuse("\(name): \(error)") }
@@ -38,9 +46,9 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
         (entry.name, entry.partitions) = (ShareRules.stateTopic, [part])
         var request = ListOffsetsRequest()
         (request.replicaId, request.topics) = (-1, [entry])
-        link.ask(leader, request, version: 7) { [self] result in
+        link.ask(leader, request, version: 7) { [self, era] result in
             let found = try? result.get().topics.first?.partitions.first
-            position = max(position, found?.offset ?? 0)
+            if era == self.era { position = max(position, found?.offset ?? 0) }
             step()
         }
     }
