@@ -27,6 +27,9 @@ from trial import Trial, parser
 PARTITIONS = 3
 GROUP, TOPIC, DEAD_LETTERS = "workers", "jobs", "dlq.jobs"
 SETTINGS = share.BROKER_SETTINGS | {
+    # A partition whose workers were all killed waits until their sessions end.
+    "group.share.min.session.timeout.ms": 6000,
+    "group.share.session.timeout.ms": 6000,
     "share.coordinator.snapshot.update.records.per.snapshot": 50,
     "share.coordinator.state.topic.prune.interval.ms": 5000,
 }
