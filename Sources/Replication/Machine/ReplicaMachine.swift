@@ -171,6 +171,7 @@ package struct ReplicaMachine: Sendable {
             moveCount &+= 1
             effects.insert(.endWaits)
         case .truncationEnded:
+            if phase != .truncating, isSabotaged("electedDuringTruncation") { break }
             precondition(phase == .truncating, "no truncation was under way")
             phase = electedPhase
         case .moveEnded:
@@ -198,7 +199,9 @@ package struct ReplicaMachine: Sendable {
         let old = leadership
         if new.epoch > old.epoch {
             (leadership, role) = (new, nil)
-            if canMove { phase = electedPhase }
+            if canMove || phase == .truncating && isSabotaged("electedDuringTruncation") {
+                phase = electedPhase
+            }
             effects.insert(.endWaits)
             return
         }

@@ -62,6 +62,7 @@ final class Churn: SideClient, @unchecked Sendable {
         var request = AlterReplicaLogDirsRequest()
         request.dirs = [directory]
         scene.trace?(.info, "node \(node) is to move \(topic) \(entry.partitions)")
+        if holdsResponses { _ = holdResponses() }
         link.ask(node, request, version: 2) { [self] _ in stepLater() }
     }
 

@@ -134,6 +134,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case unreadCoordinator
     /// A follower checks its leader epoch in one hold of the lock, and appends in the next.
     case epochOutsideLock
+    /// A replica that is elected during a truncation leads before its log has been cut.
+    case electedDuringTruncation
     /// A move to another directory forgets the transactions that are being verified. `TransactionSeed` finds it.
     case verificationLostInMove
     /// The end of a share session releases records of the member's next session. `ShareSeed` finds it.
@@ -171,7 +173,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
         switch self {
         case .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
             .ignoredSuccessor, .droppedProposal, .lateTopicForShard, .decisionAfterLeadership,
-            .unreadCoordinator, .epochOutsideLock, .verificationLostInMove, .releaseAfterReopening:
+            .unreadCoordinator, .epochOutsideLock, .electedDuringTruncation,
+            .verificationLostInMove, .releaseAfterReopening:
             true
         default: false
         }

@@ -51,10 +51,19 @@ extension TransactionWorker {
             $0.responses.first?.partitionResponses.first?.errorCode
         } done: { [weak self] answer in
             let code = answer.responses.first?.partitionResponses.first?.errorCode
-            guard let self, proceeds(code, "Produce to partition \(partition)") else { return }
+            guard let self, isWritten(code, "Produce to partition \(partition)") else { return }
             sequences[partition, default: 0] += Int32(marks.count)
             produce(plan, from: index + 1)
         }
+    }
+
+    /// As `proceeds`, for a write. INVALID_TXN_STATE is fatal to real clients. Where each transaction has an
+    /// epoch of its own, a write that comes too late is fenced instead, so the error has no excuse.
+    private func isWritten(_ code: Int16?, _ what: String) -> Bool {
+        if isSecond, code == ErrorCode.invalidTxnState.rawValue {
+            scene.judge.accuse("\(name): \(what) ends with INVALID_TXN_STATE")
+        }
+        return proceeds(code, what)
     }
 
     private func batch(_ marks: [TransactionMark], to partition: Int) -> Bytes {
@@ -108,7 +117,7 @@ extension TransactionWorker {
             $0.topics.first?.partitions.first?.errorCode
         } done: { [weak self] answer in
             let code = answer.topics.first?.partitions.first?.errorCode
-            if self?.proceeds(code, "TxnOffsetCommit") == true { self?.decide(plan) }
+            if self?.isWritten(code, "TxnOffsetCommit") == true { self?.decide(plan) }
         }
     }
 
