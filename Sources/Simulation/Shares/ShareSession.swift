@@ -32,6 +32,7 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
     private var phase = Phase.idle
     /// The last one is in use.
     private var links: [ClientLink] = []
+    private var retired: ClientLink?
     /// Rises whenever the broker gets a reason to end the session.
     private var generation = 0
     /// When a request last got no response.
@@ -102,7 +103,10 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
         }
         if wanted.isEmpty { return close() }
         if !member.isSteady, hasMishap() { return }
-        if epoch == 0 { return fetch(wanted, acknowledging: [:]) }
+        if epoch == 0 {
+            retired.take()?.stop()
+            return fetch(wanted, acknowledging: [:])
+        }
         let acknowledgements = decide(mayRenew: habits.version >= 2)
         let mayFetch = acknowledgements.keys.allSatisfy(wanted.contains)
         if acknowledgements.isEmpty || (mayFetch && random.chance(2)) {
@@ -134,10 +138,16 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
             member.link.later(0...8) { link.drop("the member gives up") }
             return false
         case 6: link.drop("the member gives up")
-        case 7:
+        case 7..<12:
             forgetSession()
+            retired.take()?.stop()
             link.disown()
-            member.link.later(0...600) { link.stop() }
+            // Otherwise the old connection ends as the next session is opened.
+            if random.chance(3) {
+                member.link.later(0...600) { link.stop() }
+            } else {
+                retired = link
+            }
             connect()
         default: return false
         }
