@@ -154,7 +154,20 @@ extension QuorumMachine {
                 leader: knownLeader?.id, electionDeadline: drawElectionDeadline(at: now))
             become(.unattached(next), vote: request.candidate)
         }
+        if isGranted, request.isPreVote { giveWay(to: request.candidate.id, at: now) }
         answer(ticket, .noError, .vote(isGranted: isGranted))
+    }
+
+    /// The followers of a leader that hangs time out together. If they all became candidates, the split vote
+    /// would cost an election timeout, so the lowest id goes first.
+    ///
+    /// This holds for the first round only: a rival that cannot win must not keep this node from standing.
+    private mutating func giveWay(to rival: BrokerID, at now: MonotonicTime) {
+        guard case .prospective(let current) = role, rival < settings.replica.id, let lastHeard
+        else { return }
+        let overdue = now.milliseconds(since: lastHeard.time) - settings.fetchTimeout
+        guard (0..<settings.electionTimeout).contains(overdue) else { return }
+        become(.unattached(.init(leader: current.leader?.id, electionDeadline: current.deadline)))
     }
 
     /// Whether a node can have come to an epoch by elections that this one has missed. After the last epoch
