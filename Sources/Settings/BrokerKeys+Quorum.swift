@@ -46,8 +46,18 @@ extension ConfigurationKey {
             "Milliseconds to wait before retrying a controller that did not respond."),
         .init(
             "broker.session.timeout.ms", .int, default: "9000", limit: .atLeast(1), .medium,
-            "Milliseconds without a heartbeat after which the controller fences a broker and moves its leaderships."
-        ),
+            """
+            Milliseconds without a heartbeat after which the controller fences a broker and moves \
+            its leaderships. Setting it turns off the default of broker.silence.timeout.ms.
+            """),
+        .init(
+            "broker.silence.timeout.ms", .int, default: "2000", limit: .atLeast(1500), .medium,
+            """
+            Milliseconds without any request from a broker after which the controller removes it \
+            from each ISR that keeps min.insync.replicas without it, and moves those leaderships. \
+            The controller's value counts. It is off for a controller or broker that sets \
+            broker.session.timeout.ms but not this. Apus only.
+            """),
         .init(
             "replica.lag.time.max.ms", .long, default: "30000", limit: .atLeast(1), .high,
             """

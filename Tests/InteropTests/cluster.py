@@ -55,7 +55,9 @@ class Cluster:
 
     SIZE = 3
 
-    def __init__(self, brokerd, directory, settings=None, controllerd=None, on_machines=False):
+    def __init__(
+        self, brokerd, directory, settings=None, controllerd=None, on_machines=False, patient=True
+    ):
         self.directory = Path(directory)
         count = self.SIZE * (2 if controllerd else 1)
         machines = [Machine(i + 1) if on_machines else None for i in range(count)]
@@ -75,6 +77,8 @@ class Cluster:
                 "process.roles": roles,
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": ",".join(voters),
+                # Setting it keeps leaders in place when a busy machine stalls a node.
+                **({"broker.session.timeout.ms": 9000} if patient else {}),
                 **(settings or {}),
             }
             place = self.directory / f"node-{index + 1}"

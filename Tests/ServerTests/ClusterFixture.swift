@@ -109,6 +109,8 @@ final class ClusterFixture {
                 "controller.listener.names=CONTROLLER",
                 "controller.quorum.\(controllers)",
                 "offsets.topic.num.partitions=4", "group.initial.rebalance.delay.ms=0",
+                // Setting it keeps leaders in place when a busy machine stalls a node.
+                "broker.session.timeout.ms=9000",
             ] + settings + ownSettings[number, default: []]
         return all.flatMap { setting in
             let parts = setting.split(separator: "#", omittingEmptySubsequences: false)

@@ -7,13 +7,16 @@ internal import ApusWireProtocol
 package struct ControllerIntervals: Sendable {
     /// How long a broker is taken for alive after a heartbeat.
     package let session: Int64
+    /// How long a broker may be silent before it leaves the in-sync sets (`BrokerSilences`).
+    let silence: Int64?
     /// Between two checks for partitions that their first replica does not lead.
     package let rebalance: Int64?
     /// Between two records that say nothing.
     let noOp: Int64?
 
-    package init(session: Int64, rebalance: Int64?, noOp: Int64?) {
+    package init(session: Int64, silence: Int64?, rebalance: Int64?, noOp: Int64?) {
         self.session = session
+        self.silence = silence
         self.rebalance = rebalance
         self.noOp = noOp
     }

@@ -43,6 +43,8 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         var machine: ControllerMachine?
         var upkeep: ClusterUpkeep?
         var sessionTimer: Alarm?
+        /// Also nil where `broker.silence.timeout.ms` is off.
+        var silenceWatch: SilenceWatch?
         var sessions: BrokerSessions
         /// Brokers that have sent this controller a request since it became active.
         var heard: Set<BrokerID> = []
@@ -161,6 +163,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             decided: { [self] response in
                 if let broker = request.livingBroker(response) {
                     state.heard.insert(broker)
+                    heard(from: broker)
                     renewSession(of: broker)
                 }
             })
@@ -338,6 +341,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             let others = machine.image.brokers.values.filter { $0.id != ownBroker && !$0.isFenced }
             state.sessions.begin(others.map(\.id), heard: quorum.machine.lastHeard, at: loop.now)
             watchSessions()
+            watchSilences(in: leadership)
             submitFirst(activation)
             for (id, epoch) in state.watch?.allGone ?? [] { fenceGone(id, epoch) }
             for job in exchange(&state.early, with: []) { run(job) }
@@ -363,6 +367,10 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         deactivate(.inactive, Self.notController)
     }
 
+    package func heard(from node: BrokerID) {
+        if node != ownBroker { state.silenceWatch?.hear(node) }
+    }
+
     package func logBegins(with snapshot: MetadataSnapshot) { feed.goOn(from: snapshot) }
 
     package func logLost(_ reason: String) { stop(reason) }
@@ -371,6 +379,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
         state.phase = next
         state.leadership.take()?.end()
         (state.machine, state.upkeep, state.sessionTimer, state.heard) = (nil, nil, nil, [])
+        state.silenceWatch = nil
         decides.store(false, ordering: .relaxed)
         let waiting = exchange(&state.early, with: [])
         for decision in state.uncommitted.popAll() { decision.refuse(refusal) }
@@ -382,6 +391,15 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
     }
 
     // MARK: Brokers
+
+    private func watchSilences(in leadership: Scope) {
+        guard let timeout = intervals.silence else { return }
+        let watch = SilenceWatch(for: self, in: leadership, timeout: timeout, log: world.log) {
+            [weak self] in self?.state.machine?.image
+        }
+        state.silenceWatch = watch
+        if let last = quorum.machine.lastHeard { watch.inherit(last.leader, lastHeard: last.time) }
+    }
 
     private func renewSession(of broker: BrokerID) {
         guard case .active = state.phase, broker != ownBroker else { return }

@@ -14,6 +14,8 @@ package protocol QuorumObserver: AnyObject, Sendable {
     func leadershipBegan(_ epoch: LeaderEpoch, committed: Offset)
     /// What was appended in the epoch and is not committed may be lost.
     func leadershipEnded(_ epoch: LeaderEpoch)
+    /// A request of another node has arrived.
+    func heard(from node: BrokerID)
     /// The leader's snapshot is about to take the place of the log.
     func logBegins(with snapshot: MetadataSnapshot)
     /// This node's metadata log is lost, and nothing more will come.
@@ -67,6 +69,7 @@ package final class QuorumDriver: Sendable {
         /// Logs that the quorum has no leader, once for each time that it has none.
         let leaderWarning: Alarm
         var hadLeader = true
+        var keepAlive: KeepAlive?
 
         init(_ machine: QuorumMachine, in scope: Scope) {
             self.machine = machine
@@ -126,6 +129,7 @@ package final class QuorumDriver: Sendable {
     /// Begins to take part. Once, from any thread.
     package func start() {
         loop.execute { [self] in
+            if machine.settings.sendsKeepAlives { state.keepAlive = KeepAlive(in: scope) }
             step(.timePassed)
             refillReserve(after: Self.refillPauses.first)
         }
@@ -156,6 +160,7 @@ package final class QuorumDriver: Sendable {
     package func serve(_ request: QuorumRequest, _ reply: @escaping @Sendable (QuorumReply) -> Void)
     {
         loop.execute { [self] in
+            if let sender = request.sender { observer?.heard(from: sender) }
             if isWaitingForRoom {
                 if case .beginEpoch(let begin) = request { state.announced = begin }
                 // Requests must not pile up. The machine's epoch may not be on disk, so it is not named.
@@ -294,6 +299,7 @@ package final class QuorumDriver: Sendable {
     // MARK: Effects
 
     private func carryOut(_ effect: QuorumEffect) {
+        state.keepAlive?.note(effect, of: self)
         switch effect {
         case .persist(let election): persist(election)
         case .send(let id, let destination, let request):

@@ -86,6 +86,9 @@ package final class QuorumPeers: Sendable {
         }
     }
 
+    /// Whether no request of the quorum waits for this controller's response.
+    func isIdle(towards peer: QuorumPeer) -> Bool { link(to: peer, for: .quorum)?.isIdle == true }
+
     /// Finds out who is gone.
     package func probe(_ voters: [QuorumVoter]) {
         for endpoint in voters.flatMap(endpoints(of:)) {

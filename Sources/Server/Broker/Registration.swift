@@ -182,6 +182,10 @@ struct Registration: Sendable {
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
         request.features = SupportedFeatures.all.map { .init($0) }
+        if configuration.sendsKeepAlives {
+            request.features.append(
+                .with { ($0.name, $0.maxSupportedVersion) = (BrokerSilences.featureName, 1) })
+        }
         request.listeners = advertised.messages { entry, listener in
             entry.name = listener.name
             entry.host = listener.host

@@ -31,6 +31,8 @@ public final class TemporaryCluster: Sendable {
             settings["controller.listener.names"] = "CONTROLLER"
             settings["controller.quorum.voters"] = voters
             settings["default.replication.factor"] = "\(min(count, 3))"
+            // A test that stalls, on a busy machine or in a debugger, should keep its leaders.
+            settings["broker.session.timeout.ms"] = "9000"
             return settings.merging(given) { $1 }
         }
         self.options = options

@@ -14,6 +14,7 @@ extension BrokerConfiguration {
         var settings = QuorumSettings(
             replica: replica, endpoints: endpoints, isController: quorum.isController)
         settings.joinsByItself = quorum.joinsByItself
+        settings.sendsKeepAlives = sendsKeepAlives
         settings.electionTimeout = values.int64("controller.quorum.election.timeout.ms")
         settings.fetchTimeout = values.int64("controller.quorum.fetch.timeout.ms")
         settings.maxElectionBackoff = values.int64("controller.quorum.election.backoff.max.ms")
@@ -22,11 +23,23 @@ extension BrokerConfiguration {
         return settings
     }
 
+    /// Whether this node is a broker that lets the controller act on its silence.
+    var sendsKeepAlives: Bool { roles.contains(.broker) && silenceTimeout != nil }
+
+    /// nil if only the end of its session moves a silent broker's partitions.
+    private var silenceTimeout: Int64? {
+        let name = "broker.silence.timeout.ms"
+        func isSet(_ key: String) -> Bool { layers.inOrder.contains { $0.values[key] != nil } }
+        // An operator who has chosen a session timeout has said how long to wait for a broker.
+        guard mayHaveCompany, isSet(name) || !isSet("broker.session.timeout.ms") else { return nil }
+        return layers.values.int64(name)
+    }
+
     var controllerIntervals: ControllerIntervals {
         let values = layers.values
         let noOpInterval = values.int64("metadata.max.idle.interval.ms")
         return ControllerIntervals(
-            session: values.int64("broker.session.timeout.ms"),
+            session: values.int64("broker.session.timeout.ms"), silence: silenceTimeout,
             rebalance: values.bool("auto.leader.rebalance.enable")
                 ? min(values.int64("leader.imbalance.check.interval.seconds"), 1 << 40) * 1000
                 : nil,

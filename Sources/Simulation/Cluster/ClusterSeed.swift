@@ -67,14 +67,21 @@ package final class ClusterSeed: NodesSeed {
         var random = SeededRandom(seed: seed)
         let lag = [1000, 5000, 30_000][random.below(3)]
         let session = [1000, 3000, 9000][random.below(3)]
+        // The longest is the default. Left unset, it lets the controller act on silence.
+        let liveness =
+            session == 9000
+            ? []
+            : [
+                "broker.session.timeout.ms=\(session)",
+                "broker.heartbeat.interval.ms=\(session / 4)",
+            ]
         scene = try ClusterScene(
             of: Self.replicationFactor + (isBalanced ? 1 : 0), seed: random.next(),
             overrides: [
-                "replica.lag.time.max.ms=\(lag)", "broker.session.timeout.ms=\(session)",
-                "broker.heartbeat.interval.ms=\(session / 4)",
+                "replica.lag.time.max.ms=\(lag)",
                 "offsets.topic.num.partitions=\(Self.offsetsPartitions)",
                 "default.replication.factor=\(Self.replicationFactor)", "min.insync.replicas=2",
-            ] + retention + (isInterleaved ? SideLoad.settings : [])
+            ] + liveness + retention + (isInterleaved ? SideLoad.settings : [])
                 + (isBalanced ? Self.balanceSettings : []), sabotage: sabotage,
             isInterleaved: isInterleaved, trace: trace)
         let topic = ReplicatedTopic(

@@ -104,6 +104,8 @@ final class NodeDirectory: Sendable {
             "node.id": "\(id)", "log.dirs": "\(path)/\(id)", "num.network.threads": "1",
             "process.roles": isController ? "broker,controller" : "broker",
             "listeners": "PLAINTEXT://127.0.0.1:0\(own)", "controller.listener.names": "CONTROLLER",
+            // Setting it keeps leaders in place when a busy machine stalls a node.
+            "broker.session.timeout.ms": "9000",
             "controller.quorum.voters": ports.enumerated().map { "\($0 + 1)@127.0.0.1:\($1)" }
                 .joined(separator: ","),
         ]

@@ -19,4 +19,21 @@ extension ControllerMachine {
         else { throw Refusal(.invalidRequest, "Too few replicas would remain in sync.") }
         return change.record(of: topicID, in: image, .going(sender))
     }
+
+    /// Removes a broker that does not respond from the in-sync sets, and elects other leaders where it led.
+    /// It may be alive, so it stays wherever too few replicas would remain for acks=all.
+    func withdrawSilentBroker(_ broker: BrokerID) -> Decision<Void> {
+        let image = self.image
+        let records = image.topics.values.flatMap { topic in
+            topic.partitions.compactMap { partition -> MetadataRecord? in
+                guard var change = loss(of: broker, by: partition),
+                    image.mayWithdraw(
+                        broker, from: partition, of: topic.id, brokerMinimum: settings.minimumInSync
+                    )
+                else { return nil }
+                return change.record(of: topic.id, in: image, .going(broker))
+            }
+        }
+        return Decision((), records: records, isAtomic: false)
+    }
 }

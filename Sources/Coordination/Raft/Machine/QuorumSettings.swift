@@ -12,6 +12,8 @@ package struct QuorumSettings: Sendable {
     package var kraftVersions: ClosedRange<Int16> = 0...1
     /// `controller.quorum.auto.join.enable`: a controller without a vote asks for one by itself.
     package var joinsByItself = false
+    /// See `KeepAlive`.
+    package var sendsKeepAlives = false
 
     /// `controller.quorum.election.timeout.ms`: an election takes at least so long, at most twice.
     package var electionTimeout: Int64 = 1000
