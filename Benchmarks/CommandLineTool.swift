@@ -12,7 +12,8 @@ enum CommandLineTool {
         RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
         GroupConsumeScenario(), TransactionsScenario(), ReplicationScenario.latency,
-        ReplicationScenario.throughput, ReplicationScenario.idle, CostsScenario(),
+        ReplicationScenario.throughput, ReplicationScenario.idle, FailoverScenario(),
+        CostsScenario(),
     ]
 
     /// What a name that stands for several scenarios makes them begin with.

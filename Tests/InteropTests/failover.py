@@ -5,7 +5,8 @@ can be made when the leader of the metadata quorum dies.
 Three nodes, each broker and controller, with default settings; one partition with three replicas, of which
 two must be in sync. The time is from the signal to the first acks=all produce that is acknowledged by
 the next leader, asked for again and again at the nodes that are left; or to the first CreateTopics that
-one of them answers without an error.
+one of them answers without an error. With `--led-quorum` each try has a new topic, led by the node that
+also leads the metadata quorum, or by another.
 """
 
 import argparse
@@ -67,10 +68,10 @@ def quorum_leader(connection) -> int:
     return reader.int32()
 
 
-def create(connection, topic, partitions=None):
-    """With a number of `partitions`, the same node leads them all. By CreateTopics 0."""
+def create(connection, topic, partitions=None, first=1):
+    """With a number of `partitions`, node `first` leads them all. By CreateTopics 0."""
     settings = array([string("min.insync.replicas") + string("2")])
-    replicas = array(struct.pack(">i", node) for node in (1, 2, 3))
+    replicas = array(struct.pack(">i", node) for node in sorted((1, 2, 3), key=first.__ne__))
     placed = array(struct.pack(">i", index) + replicas for index in range(partitions or 0))
     counts = struct.pack(">ih", -1, -1) if partitions else struct.pack(">ih", 1, 3)
     body = string(topic) + counts + placed + settings
@@ -78,18 +79,18 @@ def create(connection, topic, partitions=None):
     return reader.array(lambda: (reader.string(), reader.int16()))[0][1]
 
 
-def write(connection, partitions) -> list:
+def write(connection, partitions, topic=TOPIC) -> list:
     """A record to each. Returns those that did not acknowledge it."""
-    body = produce_to_all(TOPIC, partitions, batch([b"record"]))
+    body = produce_to_all(topic, partitions, batch([b"record"]))
     answers = read_all_produced(connection.ask(PRODUCE, 3, body))
     return [partition for partition in partitions if answers[partition][0] != 0]
 
 
-def wait_for_leader(cluster) -> int:
+def wait_for_leader(cluster, topic=TOPIC) -> int:
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         with Connection(cluster.nodes[0].address) as connection:
-            if node := leader(connection, TOPIC):
+            if node := leader(connection, topic):
                 return node
         time.sleep(0.05)
     raise AssertionError("not all replicas are in sync after 60 s")
@@ -112,32 +113,48 @@ def mend(node, fault):
         node.start()
 
 
-def measure(cluster, partitions, fault) -> tuple:
+def measure(cluster, partitions, fault, topic=TOPIC) -> tuple:
     """Milliseconds until one partition can be written again, and until all can. The leader is back afterwards."""
     partitions = range(partitions)
     while True:
-        number = wait_for_leader(cluster)
+        number = wait_for_leader(cluster, topic)
         node = cluster.nodes[number - 1]
         with Connection(node.address) as connection:
             # A node that has just been paused may not know yet who leads.
-            if not write(connection, partitions):
+            if not write(connection, partitions, topic):
                 break
     others = [Connection(other.address) for other in cluster.nodes if other is not node]
     begun, first, left = time.monotonic(), None, partitions
     harm(node, fault)
     while left:
         for connection in others:
-            if first is None and not write(connection, left[:1]):
+            if first is None and not write(connection, left[:1], topic):
                 first = time.monotonic()
                 left = left[1:]
             if first and left:
-                left = write(connection, left)
+                left = write(connection, left, topic)
         time.sleep(0.001)
     end = time.monotonic()
     for connection in others:
         connection.socket.close()
     mend(node, fault)
     return (first - begun) * 1000, (end - begun) * 1000
+
+
+def new_topic(cluster, partitions, led_quorum) -> str:
+    """A topic that the quorum's leader leads, or another node."""
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        wait_for_leader(cluster)
+        topic = f"t-{time.monotonic_ns()}"
+        with Connection(cluster.nodes[0].address, seconds=60) as connection:
+            active = quorum_leader(connection)
+            first = active if led_quorum else active % 3 + 1
+            if active > 0 and not create(connection, topic, partitions, first):
+                if (wait_for_leader(cluster, topic), quorum_leader(connection)) == (first, active):
+                    return topic
+        time.sleep(0.05)
+    raise AssertionError("the leaders have not settled after 60 s")
 
 
 def measure_quorum(cluster, topic) -> float:
@@ -173,20 +190,26 @@ def try_out(cluster, options):
         if fault == "quorum":
             report(fault, [measure_quorum(cluster, f"made-{number}") for number in tries])
             continue
-        times = [measure(cluster, options.partitions, fault) for _ in tries]
-        report(f"{fault}, 1 of {options.partitions}", [first for first, _ in times])
-        if options.partitions > 1:
-            report(f"{fault}, all {options.partitions}", [end for _, end in times])
+        for led in options.led_quorum or [None]:
+            count, times = options.partitions, []
+            for _ in tries:
+                topic = new_topic(cluster, count, led == "yes") if led else TOPIC
+                times.append(measure(cluster, count, fault, topic))
+            what = f"{fault}, led the quorum: {led}" if led else fault
+            report(f"{what}, 1 of {count}", [first for first, _ in times])
+            if count > 1:
+                report(f"{what}, all {count}", [end for _, end in times])
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--brokerd", required=True)
+    parser.add_argument("--brokerd", required=True, action="append", help="the first one counts")
     parser.add_argument("--controllerd", help="not used here; scripts/interop gives it with --machines")
     parser.add_argument("--machines", action="store_true", help="each node on one of its own; for root")
     parser.add_argument("--partitions", type=int, default=1)
     parser.add_argument("--tries", type=int, default=20)
     parser.add_argument("--faults", nargs="+", choices=FAULTS, help="default: all; cut needs --machines")
+    parser.add_argument("--led-quorum", nargs="+", choices=["no", "yes"], help="default: as it comes")
     options = parser.parse_args()
     if options.machines:
         machines.enter()
@@ -194,7 +217,9 @@ def main() -> int:
         parser.error("cut needs --machines")
     options.faults = options.faults or [f for f in FAULTS if f != "cut" or options.machines]
     with tempfile.TemporaryDirectory(prefix="apus-failover-") as directory:
-        cluster = Cluster(options.brokerd, Path(directory), on_machines=options.machines)
+        cluster = Cluster(
+            options.brokerd[0], Path(directory), on_machines=options.machines, patient=False
+        )
         try:
             cluster.start()
             try_out(cluster, options)
