@@ -127,7 +127,7 @@ let package = Package(
             [
                 "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol", "ApusRecordFormat",
                 "ApusPrimitives",
-                "CApusPlatform",
+                "CApusPlatform", "CApusTLS",
             ],
             path: "Benchmarks", exclude: ["RESULTS.md"]),
 
@@ -139,7 +139,7 @@ let package = Package(
             exclude: ["Golden"]),
         tests("LogCoreTests", ["LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
         tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
-        tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives"]),
+        tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests(
             "ConsoleTests",

@@ -25,6 +25,8 @@
     F(void, SSL_free, (void *)) \
     F(int, SSL_set_fd, (void *, int)) \
     F(void, SSL_set_bio, (void *, void *, void *)) \
+    F(void, SSL_set0_wbio, (void *, void *)) \
+    F(void *, SSL_get_wbio, (const void *)) \
     F(int, SSL_do_handshake, (void *)) \
     F(void, SSL_set_accept_state, (void *)) \
     F(void, SSL_set_connect_state, (void *)) \
@@ -44,6 +46,16 @@
     F(void, ERR_clear_error, (void)) \
     F(const char *, ERR_reason_error_string, (unsigned long)) \
     F(void *, BIO_new_mem_buf, (const void *, int)) \
+    F(void *, BIO_meth_new, (int, const char *)) \
+    F(int, BIO_meth_set_write, (void *, int (*)(void *, const char *, int))) \
+    F(int, BIO_meth_set_ctrl, (void *, long (*)(void *, int, long, void *))) \
+    F(int, BIO_meth_set_destroy, (void *, int (*)(void *))) \
+    F(void *, BIO_new, (const void *)) \
+    F(void, BIO_set_data, (void *, void *)) \
+    F(void *, BIO_get_data, (void *)) \
+    F(void, BIO_set_init, (void *, int)) \
+    F(void, BIO_set_flags, (void *, int)) \
+    F(void, BIO_clear_flags, (void *, int)) \
     F(int, BIO_free, (void *)) \
     F(int, BIO_new_bio_pair, (void **, size_t, void **, size_t)) \
     F(void *, OSSL_PROVIDER_try_load, (void *, const char *, int)) \
@@ -106,6 +118,12 @@ struct openssl {
 // The table. It is filled once `apus_tls_load` has returned NULL.
 const struct openssl *apus_openssl(void);
 
+// Lets a session read from `socket` and write to it. Returns 0 if there is no memory.
+int apus_tls_attach(void *session, int socket);
+
+// Turns the result of SSL_read or SSL_write into a number of bytes or one of APUS_TLS_*.
+long apus_tls_outcome(void *session, int result);
+
 // OpenSSL's stacks of what a store holds, in the order in which it was added.
 struct apus_store {
     void *keys;
@@ -134,6 +152,10 @@ enum {
     SSL_ERROR_WANT_WRITE_ = 3,
     SSL_ERROR_SYSCALL_ = 5,
     SSL_ERROR_ZERO_RETURN_ = 6,
+    BIO_TYPE_SOURCE_SINK_ = 0x400,
+    BIO_CTRL_FLUSH_ = 11,
+    // The flags for "writing" and "should retry".
+    BIO_RETRY_WRITE_ = 2 | 8,
     ERR_LIB_SSL_ = 20,
     ERR_LIB_OFFSET_ = 23,
     // The reason of an error is this plus the number of the alert that the peer sent.

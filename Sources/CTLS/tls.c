@@ -212,7 +212,7 @@ static void *checked(void *session, int is_ready) {
 void *apus_tls_accept(void *context, int socket) {
     void *session = ssl.SSL_new(context);
     if (session) ssl.SSL_set_accept_state(session);
-    return checked(session, session && ssl.SSL_set_fd(session, socket) == 1);
+    return checked(session, session && apus_tls_attach(session, socket));
 }
 
 static int expect_host(void *session, const char *host, int checks) {
@@ -229,7 +229,7 @@ void *apus_tls_connect(void *context, int socket, const char *host, int checks_h
     if (session) ssl.SSL_set_connect_state(session);
     return checked(
         session,
-        session && ssl.SSL_set_fd(session, socket) == 1 && expect_host(session, host, checks_host));
+        session && apus_tls_attach(session, socket) && expect_host(session, host, checks_host));
 }
 
 void apus_tls_close(void *session) {
@@ -239,7 +239,7 @@ void apus_tls_close(void *session) {
     ssl.SSL_free(session);
 }
 
-static long outcome(void *session, int result) {
+long apus_tls_outcome(void *session, int result) {
     if (result > 0) return result;
     switch (ssl.SSL_get_error(session, result)) {
     case SSL_ERROR_WANT_READ_: return APUS_TLS_WANTS_READ;
@@ -252,17 +252,9 @@ static long outcome(void *session, int result) {
 long apus_tls_read(void *session, void *into, size_t size) {
     ssl.ERR_clear_error();
     errno = 0;
-    long result = outcome(session, ssl.SSL_read(session, into, size > INT_MAX ? INT_MAX : (int)size));
+    long result = apus_tls_outcome(session, ssl.SSL_read(session, into, size > INT_MAX ? INT_MAX : (int)size));
     int is_empty = errno == EAGAIN || errno == EWOULDBLOCK;
     return result == APUS_TLS_WANTS_READ && !is_empty ? APUS_TLS_GOES_ON : result;
-}
-
-long apus_tls_write(void *session, const void *from, size_t size) {
-    ssl.ERR_clear_error();
-    errno = 0;
-    long result = outcome(session, ssl.SSL_write(session, from, size > INT_MAX ? INT_MAX : (int)size));
-    // Who has said good-bye takes nothing more.
-    return result == APUS_TLS_ENDED ? APUS_TLS_FAILED : result;
 }
 
 // Why this side refuses the peer's certificate.

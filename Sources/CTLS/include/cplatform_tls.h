@@ -83,8 +83,11 @@ enum {
 };
 
 long apus_tls_read(void *session, void *into, size_t size);
-// After WANTS_ the same bytes come again, perhaps with more after them.
+// Bytes that were not reported as sent must come again, perhaps with more after them: they may be encrypted already.
+// Needs 130 KiB of stack.
 long apus_tls_write(void *session, const void *from, size_t size);
+// The memory of records that wait for room in the socket, in bytes: at most 129 KiB.
+size_t apus_tls_held_bytes(void *session);
 
 // Why the last call on this thread failed.
 void apus_tls_problem(void *session, char *text, size_t size);

@@ -130,7 +130,8 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
 
     /// Looks at how much it keeps in memory: after requests were handed out, and after answers have left.
     func noteMemory() {
-        let now = isClosed ? 0 : output.memory + replies.heldBytes + replies.unansweredBytes
+        var now = isClosed ? 0 : output.memory + replies.heldBytes + replies.unansweredBytes
+        if !mayWrite, !isClosed, let tls { now += tls.heldBytes }
         let share = isOfCluster ? 0 : min(now + (unparsed?.count ?? 0), KeptMemory.modest)
         let use = KeptMemory.Use(kept: now, share: share)
         if use == memoryUse { return }

@@ -23,6 +23,9 @@ internal import CApusTLS
     /// Whether both sides have agreed.
     var isEstablished: Bool { unsafe apus_tls_is_established(handle) == 1 }
 
+    /// The memory of records that wait for room in the socket. 0 when all that was given is reported as sent.
+    var heldBytes: Int { unsafe apus_tls_held_bytes(handle) }
+
     /// The subject of the peer's certificate, which has been checked, as RFC 2253 writes it; nil where it has
     /// shown none.
     var peerName: String? {
