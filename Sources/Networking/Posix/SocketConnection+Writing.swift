@@ -8,6 +8,8 @@ extension SocketConnection {
     private static let bytesATurn = 4 << 20
     /// What is read at once of a file that has no descriptor.
     private static let chunk = 256 << 10
+    /// With so many bytes of files to send, corking the socket saves more than its two system calls.
+    private static let corkedBytes = 256 << 10
     private static let hasLoggedCopying = Atomic(false)
 
     func reserveReply() -> ReplySlot {
@@ -58,14 +60,18 @@ extension SocketConnection {
     func flush() {
         waitsForFlush = false
         var share = Self.bytesATurn
+        let isCorked = mayWrite && output.bytesInFiles >= Self.corkedBytes
+        if isCorked { cork(true) }
         while mayWrite, let front = unsafe output.front(into: home.vectors) {
             if case .closed = phase { return }
             if share <= 0 {
+                if isCorked { cork(false) }
                 waitsForFlush = true
                 return home.flushNextTurn(self)
             }
             share -= sendOnce(front)
         }
+        if isCorked { cork(false) }
         noteMemory()
         endIfNothingIsOwed()
         readOnIfRelieved()
@@ -73,6 +79,13 @@ extension SocketConnection {
             sentNotice = nil
             notice()
         }
+    }
+
+    /// A corked socket sends only full packets. Otherwise each piece of a file ends in a short one.
+    private func cork(_ isOn: Bool) {
+        // A closed descriptor may already belong to another connection.
+        if isClosed { return }
+        System.setOption(descriptor, level: CInt(IPPROTO_TCP), TCP_CORK, isOn ? 1 : 0)
     }
 
     /// One system call's worth; returns how many bytes went.

@@ -28,6 +28,9 @@ package struct WriteQueue {
     /// What waits, in bytes, with what its pieces cost; those of files count as if they were in memory.
     package var size: Int { count + items.count * Self.overhead }
 
+    /// About the bytes that wait in files.
+    var bytesInFiles: Int { count - bytesInMemory }
+
     /// About the memory that it takes, in bytes.
     var memory: Int { bytesInMemory + items.count * Self.overhead }
 
