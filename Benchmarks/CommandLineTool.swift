@@ -5,6 +5,7 @@ internal import Glibc
 enum CommandLineTool {
     static let scenarios: [any Scenario] = [
         NetworkScenario(), ProduceScenario(), ProduceValidationScenario(), FetchScenario(),
+        TLSFetchScenario(), TLSHandshakeScenario(),
         SmallRequestsScenario(), StartupScenario(), IdleScenario(), LogAppendScenario(),
         DurableAppendScenario(),
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),

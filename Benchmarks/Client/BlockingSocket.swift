@@ -4,8 +4,10 @@ internal import Glibc
 /// A client's blocking socket to a port of the loopback. A peer silent for two minutes is an error.
 final class BlockingSocket {
     let descriptor: CInt
+    private var session: TLSClient.Session?
 
-    init(port: UInt16) throws(BenchmarkFailed) {
+    /// - Parameter tls: nil for plain text. The handshake is part of the first `send`.
+    init(port: UInt16, tls: TLSClient? = nil) throws(BenchmarkFailed) {
         descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw BenchmarkFailed("no socket: \(lastError())") }
         var on: CInt = 1
@@ -16,13 +18,19 @@ final class BlockingSocket {
             descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         let result = unsafe loopback(port).withSockaddr { unsafe Glibc.connect(descriptor, $0, $1) }
         guard result == 0 else { throw BenchmarkFailed("cannot connect: \(lastError())") }
+        session = try tls?.open(descriptor)
     }
 
-    deinit { close(descriptor) }
+    deinit {
+        // It says good-bye on the descriptor.
+        session = nil
+        close(descriptor)
+    }
 
     func endSending() { shutdown(descriptor, CInt(SHUT_WR)) }
 
     func send(_ bytes: Bytes) throws(BenchmarkFailed) {
+        if let session { return try session.send(bytes) }
         var done = 0
         while done < bytes.count {
             let sent = unsafe bytes.withUnsafeBytes { memory in
@@ -37,6 +45,7 @@ final class BlockingSocket {
 
     /// What has arrived, at most `memory.count` bytes, at least one.
     func receive(into memory: UnsafeMutableRawBufferPointer) throws(BenchmarkFailed) -> Int {
+        if let session { return unsafe try session.receive(into: memory) }
         let count = unsafe recv(descriptor, memory.baseAddress, memory.count, 0)
         guard count > 0 else {
             throw BenchmarkFailed(count == 0 ? "the peer closed" : "cannot receive: \(lastError())")

@@ -19,6 +19,9 @@ enum LimitServer {
             try receive(into: try create(arguments[1]), size: numbers[0], followers)
         case ("sendfile", 2):
             try sendFile(try open(arguments[1]), total: numbers[0], piece: numbers[1])
+        case ("sendfile-on-request", 2):
+            try sendFile(
+                try open(arguments[1]), total: numbers[0], piece: numbers[1], awaitsRequests: true)
         case ("requests", 2):
             try requests(into: try create(arguments[1]), size: numbers[0], reply: numbers[1])
         case ("replies", 2):
@@ -170,7 +173,11 @@ enum LimitServer {
     }
 
     /// The file in pieces, over and over until `total` bytes are sent.
-    private static func sendFile(_ file: CInt, total: Int, piece: Int) throws(BenchmarkFailed) {
+    ///
+    /// - Parameter awaitsRequests: whether a byte has to come before each piece.
+    private static func sendFile(
+        _ file: CInt, total: Int, piece: Int, awaitsRequests: Bool = false
+    ) throws(BenchmarkFailed) {
         let connection = try accept()
         var size = stat()
         guard unsafe fstat(file, &size) == 0, size.st_size > 0 else {
@@ -178,8 +185,12 @@ enum LimitServer {
         }
         var sent = 0
         while sent < total {
+            var request: UInt8 = 0
+            if awaitsRequests, sent % piece == 0, unsafe recv(connection, &request, 1, 0) != 1 {
+                throw BenchmarkFailed("a request is missing")
+            }
             var position = off_t(sent % Int(size.st_size))
-            let count = min(piece, total - sent, Int(size.st_size) - Int(position))
+            let count = min(piece - sent % piece, total - sent, Int(size.st_size) - Int(position))
             let done = copy(file, to: connection, &position, count)
             guard done > 0 else { throw BenchmarkFailed("cannot send: \(lastError())") }
             sent += done

@@ -5,41 +5,52 @@ struct FetchScenario: Scenario {
     let name = "fetch"
     let summary = "broker CPU a GB fetched, beside bare sendfile"
 
-    private static let fetchBytes = 1 << 20
-    private static let batchBytes = 64 << 10
-
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         let total = bench.scaled(1 << 30)
-        let (ours, limit) = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+        return try bench.withDirectory { (directory) throws(BenchmarkFailed) in
             let broker = try bench.startBroker(in: directory)
-            let loader = try TopicLoader(broker, topic: "fetched", batchBytes: Self.batchBytes)
-            try loader.load(batches: total / loader.batch.count)
-            let measured = try bench.compare { () throws(BenchmarkFailed) in
-                var bytes = 0
-                let seconds = try broker.processorSeconds { () throws(BenchmarkFailed) in
-                    bytes = try fetchAll(broker, until: loader.endOffset)
-                }
-                return perGB(seconds, bytes)
+            let topic = try FetchedTopic(on: broker, bytes: total)
+            var onRequest = Double.infinity
+            let (ours, limit) = try bench.compare { () throws(BenchmarkFailed) in
+                onRequest = min(onRequest, try bareSendFileOnRequest(bench, total: total))
+                return try topic.secondsPerGB(over: try broker.connect())
             } limit: { () throws(BenchmarkFailed) in
                 try bareSendFile(bench, total: total)
             }
             try broker.stop()
-            return measured
+            return [
+                Figure(
+                    what: "1 MiB a request", unit: "CPU s/GB", ours: ours, limit: limit,
+                    budget: .ratioAtMost(1.2)),
+                Figure(
+                    what: "the same, beside a loop that waits for requests", unit: "CPU s/GB",
+                    ours: ours, limit: onRequest),
+            ]
         }
-        return [
-            Figure(
-                what: "1 MiB a request", unit: "CPU s/GB", ours: ours, limit: limit,
-                budget: .ratioAtMost(1.3))
-        ]
+    }
+}
+
+/// A topic of one partition that lies in the page cache.
+struct FetchedTopic {
+    private static let name = "fetched"
+    private let broker: Served
+    private let endOffset: Int64
+
+    init(on broker: Served, bytes: Int) throws(BenchmarkFailed) {
+        let loader = try TopicLoader(broker, topic: Self.name, batchBytes: 64 << 10)
+        try loader.load(batches: bytes / loader.batch.count)
+        self.broker = broker
+        endOffset = loader.endOffset
     }
 
-    /// Returns how many bytes of records came.
-    private func fetchAll(_ broker: Served, until end: Int64) throws(BenchmarkFailed) -> Int {
+    /// Reads all of it, 1 MiB a request. Returns the broker's processor time.
+    func secondsPerGB(over socket: BlockingSocket) throws(BenchmarkFailed) -> Double {
         var reader = PartitionReader(
-            socket: try broker.connect(), topic: "fetched", partition: 0,
-            fetchBytes: Self.fetchBytes)
+            socket: socket, topic: Self.name, partition: 0, fetchBytes: 1 << 20)
         var bytes = 0
-        while reader.offset < end { bytes += try reader.next() }
-        return bytes
+        let seconds = try broker.processorSeconds { () throws(BenchmarkFailed) in
+            while reader.offset < endOffset { bytes += try reader.next() }
+        }
+        return perGB(seconds, bytes)
     }
 }

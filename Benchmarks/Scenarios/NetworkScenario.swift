@@ -141,6 +141,23 @@ func bareSendFile(_ bench: Workbench, total: Int) throws(BenchmarkFailed) -> Dou
     }
 }
 
+/// `sendfile` for a client that asks for the next megabyte when it has the last one.
+func bareSendFileOnRequest(_ bench: Workbench, total: Int) throws(BenchmarkFailed) -> Double {
+    try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+        let (path, piece) = (try content(in: directory), 1 << 20)
+        let served = try bench.startLimit(
+            ["sendfile-on-request", path, String(total), String(piece)], in: directory)
+        let seconds = try served.processorSeconds { () throws(BenchmarkFailed) in
+            let socket = try served.connect()
+            for sent in stride(from: 0, to: total, by: piece) {
+                try socket.send(Bytes([0]))
+                try socket.discard(min(piece, total - sent))
+            }
+        }
+        return perGB(seconds, total)
+    }
+}
+
 func perGB(_ seconds: Double, _ bytes: Int) -> Double { seconds / (Double(bytes) / 1e9) }
 
 private let contentBytes = 256 << 20

@@ -45,7 +45,7 @@ struct ImportTests {
         "wiregen": [],
         "Benchmarks": [
             "Server", "Client", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Primitives", "CPlatform",
+            "Primitives", "CPlatform", "CTLS",
         ],
     ]
 
