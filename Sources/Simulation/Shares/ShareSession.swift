@@ -33,6 +33,8 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
     /// The last one is in use.
     private var links: [ClientLink] = []
     private var retired: ClientLink?
+    /// Ends the request in flight without a response. A link that is stopped does not.
+    private var abandon: (() -> Void)?
     /// Rises whenever the broker gets a reason to end the session.
     private var generation = 0
     /// When a request last got no response.
@@ -60,6 +62,7 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
         phase = .dead
         forgetSession()
         for link in links { link.stop() }
+        abandon.take()?()
     }
 
     /// A member that dies keeps its connection for a while, as a process that hangs does.
@@ -212,8 +215,10 @@ final class ShareSession: LinkOwner, @unchecked Sendable {
                 !wasInDoubt && self?.generation == generation && self?.links.last?.isWhole == true
             }
         }
+        abandon = { done(nil, exchanges) }
         link.call(request, version: habits.version, patience: Self.patience, mayAskOthers: true) {
             [self] result in
+            abandon = nil
             for index in exchanges.indices
             where ledger.term(of: node, in: index)?.term != exchanges[index].term {
                 exchanges[index].term = nil
