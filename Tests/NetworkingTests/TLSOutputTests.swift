@@ -3,6 +3,8 @@ import CApusTLS
 import Glibc
 import Testing
 
+@testable import ApusNetworking
+
 /// Both sides run on the test's thread, so the counts do not depend on timing.
 @Suite("How TLS records reach the socket") struct TLSOutputTests {
     /// Two established sessions over a pair of non-blocking sockets.
@@ -10,6 +12,8 @@ import Testing
         let sockets: [CInt]
         private let server: UnsafeMutableRawPointer
         private let client: UnsafeMutableRawPointer
+        /// Owns `server`.
+        var serverSession: TLSSession?
 
         static func socketPair(_ kind: __socket_type) throws -> [CInt] {
             var sockets: [CInt] = [-1, -1]
@@ -57,6 +61,7 @@ import Testing
             self.sockets = sockets
             unsafe server = try Self.open(sockets[0], isServer: true, version: version)
             unsafe client = try Self.open(sockets[1], isServer: false, version: version)
+            serverSession = unsafe TLSSession(server)
             var byte: UInt8 = 0
             for _ in 0..<8 {
                 _ = unsafe apus_tls_read(client, &byte, 1)
@@ -65,7 +70,7 @@ import Testing
         }
 
         deinit {
-            unsafe apus_tls_close(server)
+            serverSession = nil
             unsafe apus_tls_close(client)
             for socket in sockets { close(socket) }
         }
@@ -163,6 +168,22 @@ import Testing
         try sessions.updateKeys()
         #expect(try sessions.transfer(content[sent...]).received == content)
         #expect(try sessions.transfer([1, 2]).received == [1, 2])
+    }
+
+    @Test("a closed session sends nothing to the next owner of its descriptor")
+    func reusedDescriptor() throws {
+        let sessions = try Sessions()
+        sessions.limitSendBuffer(to: 4096)
+        _ = sessions.write(pattern(100_000)[...])
+        try #require(sessions.heldBytes > 0)
+        sessions.serverSession?.close()
+        let next = try Sessions.socketPair(SOCK_STREAM)
+        defer { for socket in next { close(socket) } }
+        try #require(dup2(next[0], sessions.sockets[0]) >= 0)
+        sessions.serverSession = nil
+        var byte: UInt8 = 0
+        let count = unsafe recv(next[1], &byte, 1, 0)
+        #expect(count == -1)
     }
 
     @Test("a write fails if the peer goes away while records are held")

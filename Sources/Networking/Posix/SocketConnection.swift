@@ -258,8 +258,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
             if let timer { home.cancel(timer) }
         }
         home.unregister(registration)
-        // It says good-bye on the descriptor.
-        tls = nil
+        tls.take()?.close()
         System.close(descriptor)
         limits?.release(peerAddress, on: listenerName)
         // Not at once: the caller may be the handler, in the middle of a frame.

@@ -8,17 +8,30 @@ internal import CApusTLS
     /// What fits into one record of TLS.
     private static let recordBytes = 16 << 10
 
-    private let handle: UnsafeMutableRawPointer
+    /// nil once closed.
+    private var open: UnsafeMutableRawPointer?
     private(set) var readingAwaitsWriting = false
     private(set) var writingAwaitsReading = false
     /// What is sent next, where it lies in several places.
     private var gathered: [UInt8] = []
 
     init(_ handle: UnsafeMutableRawPointer) {
-        unsafe self.handle = unsafe handle
+        unsafe open = unsafe handle
     }
 
-    deinit { unsafe apus_tls_close(handle) }
+    deinit { close() }
+
+    /// Sends a last alert, so call it before the socket is closed. By the time the last reference goes, the
+    /// descriptor may belong to another connection.
+    func close() {
+        if let handle = unsafe open { unsafe apus_tls_close(handle) }
+        unsafe open = nil
+    }
+
+    private var handle: UnsafeMutableRawPointer {
+        guard let handle = unsafe open else { preconditionFailure("a closed TLS session was used") }
+        return unsafe handle
+    }
 
     /// Whether both sides have agreed.
     var isEstablished: Bool { unsafe apus_tls_is_established(handle) == 1 }
