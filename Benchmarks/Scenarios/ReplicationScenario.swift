@@ -40,6 +40,8 @@ enum ReplicationScenario: String, Scenario {
                         "node.id=\(id)", "controller.quorum.voters=\(voters)",
                         "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
                         "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
+                        // The leader is looked up once, and must stay.
+                        "broker.session.timeout.ms=9000",
                     ])
             }
             var nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }

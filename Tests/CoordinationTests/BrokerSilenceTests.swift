@@ -77,6 +77,23 @@ struct BrokerSilenceTests {
         #expect(isReported(one, after: BrokerSilences.reportWindow))
     }
 
+    @Test("does not leave a partition to a broker that is silent too")
+    func doubtfulSuccessor() throws {
+        var silences = BrokerSilences(timeout: 2000)
+        silences.hear(one, at: time(0))
+        silences.hear(two, at: time(500))
+        #expect(silences.isHeard(two))
+        #expect(firstReport(of: &silences, among: 4)?.brokers == [one])
+        #expect(!silences.isHeard(two))
+
+        var scenario = try Scenario(brokers: 3)
+        scenario.create(Scenario.topic("pair", assignments: [(0, [1, 2])]))
+        scenario.create(Scenario.topic("all", assignments: [(0, [1, 0, 2])]))
+        scenario.commit(scenario.machine.withdrawSilentBroker(one, doubtful: [one, two]))
+        #expect(try scenario.partition("pair").isr == [one, two])
+        #expect(try scenario.partition("all").leader == BrokerID(0))
+    }
+
     @Test("keeps the partitions that cannot do without it, and is not fenced")
     func withdrawal() throws {
         var scenario = try Scenario(brokers: 3)

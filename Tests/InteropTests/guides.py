@@ -68,6 +68,8 @@ three_machines() {
         find . -maxdepth 1 -name '*.pem' -exec cp {} "machine-$n" \;
         sed -e "s,^node.id=1,node.id=$n," -e "s,//10.0.0.1:,//10.0.0.$n:,g" \
             -e 's,/var/lib/apus,data,' server.properties >"machine-$n/server.properties"
+        # A stall of a busy machine must not move leaders between two commands.
+        echo broker.session.timeout.ms=9000 >>"machine-$n/server.properties"
         cd "machine-$n"
         start_broker "${@:2}"
         cd ..

@@ -368,7 +368,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
     }
 
     package func heard(from node: BrokerID) {
-        if node != ownBroker { state.silenceWatch?.hear(node) }
+        state.silenceWatch?.hear(node)
     }
 
     package func logBegins(with snapshot: MetadataSnapshot) { feed.goOn(from: snapshot) }
@@ -394,7 +394,9 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
 
     private func watchSilences(in leadership: Scope) {
         guard let timeout = intervals.silence else { return }
-        let watch = SilenceWatch(for: self, in: leadership, timeout: timeout, log: world.log) {
+        let watch = SilenceWatch(
+            for: self, ownBroker: ownBroker, in: leadership, timeout: timeout, log: world.log
+        ) {
             [weak self] in self?.state.machine?.image
         }
         state.silenceWatch = watch

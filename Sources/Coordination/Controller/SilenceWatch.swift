@@ -8,6 +8,7 @@ internal import ApusPrimitives
 /// without it. It is not fenced, so it keeps its other partitions and rejoins with its next fetches.
 final class SilenceWatch {
     private weak var controller: ControllerDriver?
+    private let ownBroker: BrokerID?
     private let loop: any EventLoop
     private let timer: Alarm
     private let log: any LogSink
@@ -16,10 +17,12 @@ final class SilenceWatch {
     private var silences: BrokerSilences
 
     init(
-        for controller: ControllerDriver, in leadership: Scope, timeout: Int64, log: any LogSink,
+        for controller: ControllerDriver, ownBroker: BrokerID?, in leadership: Scope,
+        timeout: Int64, log: any LogSink,
         image: @escaping () -> MetadataImage?
     ) {
         self.controller = controller
+        self.ownBroker = ownBroker
         self.log = log
         self.image = image
         loop = leadership.loop
@@ -41,7 +44,9 @@ final class SilenceWatch {
     }
 
     private func isWatchable(_ id: BrokerID) -> Bool {
-        guard let broker = image()?.broker(id), !broker.isFenced else { return false }
+        guard id != ownBroker, let broker = image()?.broker(id), !broker.isFenced else {
+            return false
+        }
         return broker.features.contains { $0.name == BrokerSilences.featureName }
     }
 
@@ -51,13 +56,16 @@ final class SilenceWatch {
     }
 
     private func check() {
-        let count = image()?.brokers.values.count { !$0.isFenced } ?? 0
-        for id in silences.takeSilent(at: loop.now, among: count) where isWatchable(id) {
+        let unfenced = image()?.brokers.values.filter { !$0.isFenced }.map(\.id) ?? []
+        for id in silences.takeSilent(at: loop.now, among: unfenced.count) where isWatchable(id) {
+            let doubtful = Set(unfenced.filter { isWatchable($0) && !silences.isHeard($0) })
             log(
                 .warn,
                 "broker \(id) does not respond: it leaves the in-sync sets that can do without it")
             // If this is refused, the broker's session still ends.
-            controller?.submit({ machine, _ in machine.withdrawSilentBroker(id) }, answer: { _ in })
+            controller?.submit(
+                { machine, _ in machine.withdrawSilentBroker(id, doubtful: doubtful) },
+                answer: { _ in })
         }
         setTimer()
     }

@@ -5,13 +5,17 @@ extension MetadataImage {
     /// Whether a member may leave the in-sync set: enough others remain to lead and to satisfy acks=all.
     /// Otherwise its leaving would not help producers, and could hurt consumers.
     ///
-    /// - Parameter brokerMinimum: the broker's own `min.insync.replicas`, for a topic and a cluster that
-    ///   set none. Only the broker knows it.
+    /// - Parameters:
+    ///   - brokerMinimum: the broker's own `min.insync.replicas`, for a topic and a cluster that set none.
+    ///     Only the broker knows it.
+    ///   - doubtful: brokers that may be gone though they are not fenced.
     package func mayWithdraw(
         _ broker: BrokerID, from partition: PartitionImage, of topic: TopicID,
-        brokerMinimum: Int = 1
+        brokerMinimum: Int = 1, doubtful: Set<BrokerID> = []
     ) -> Bool {
-        let others = partition.isr.count { $0 != broker && isAble($0, for: partition) }
+        let others = partition.isr.count {
+            $0 != broker && !doubtful.contains($0) && isAble($0, for: partition)
+        }
         let minimum =
             minimumInSync(of: topic) ?? configuredMinimumInSync(of: topic, or: brokerMinimum)
         return partition.isr.contains(broker) && others >= max(minimum, 1)

@@ -38,6 +38,8 @@ package struct BrokerSilences: Sendable {
     /// When to call `takeSilent` next.
     package var deadline: MonotonicTime? { watched.values.lazy.map(\.deadline).min() }
 
+    package func isHeard(_ broker: BrokerID) -> Bool { watched[broker]?.isSuspected == false }
+
     /// A request of the broker has arrived.
     package mutating func hear(_ broker: BrokerID, at now: MonotonicTime) {
         watched[broker] = Watched(isSuspected: false, deadline: afterHalf(now))

@@ -22,13 +22,16 @@ extension ControllerMachine {
 
     /// Removes a broker that does not respond from the in-sync sets, and elects other leaders where it led.
     /// It may be alive, so it stays wherever too few replicas would remain for acks=all.
-    func withdrawSilentBroker(_ broker: BrokerID) -> Decision<Void> {
+    ///
+    /// - Parameter doubtful: brokers that have not been heard lately either. They do not count as remaining.
+    func withdrawSilentBroker(_ broker: BrokerID, doubtful: Set<BrokerID> = []) -> Decision<Void> {
         let image = self.image
         let records = image.topics.values.flatMap { topic in
             topic.partitions.compactMap { partition -> MetadataRecord? in
                 guard var change = loss(of: broker, by: partition),
                     image.mayWithdraw(
-                        broker, from: partition, of: topic.id, brokerMinimum: settings.minimumInSync
+                        broker, from: partition, of: topic.id,
+                        brokerMinimum: settings.minimumInSync, doubtful: doubtful
                     )
                 else { return nil }
                 return change.record(of: topic.id, in: image, .going(broker))
