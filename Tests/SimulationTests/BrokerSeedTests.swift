@@ -40,7 +40,8 @@ struct BrokerSeedTests {
             .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
             .droppedLetters, .resetShareState,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
-            .ignoredSuccessor, .epochOutsideLock, .verificationLostInMove, .releaseAfterReopening,
+            .ignoredSuccessor, .epochOutsideLock, .electedDuringTruncation, .verificationLostInMove,
+            .releaseAfterReopening,
             .droppedProposal, .lateTopicForShard, .decisionAfterLeadership, .unreadCoordinator:
             nil
         case .skippedSync: (changed, 12)
