@@ -73,7 +73,7 @@ struct AnswerBoundsTests {
             var resource = DescribeConfigsRequest.DescribeConfigsResource()
             resource.resourceType = ConfigResourceType.group.rawValue
             resource.resourceName = name
-            resource.configurationKeys = nil
+            resource.configurationKeys = ConsumerGroupSettings.OwnSetting.allCases.map(\.rawValue)
             return resource
         }
         let client = try fixture.connect()
