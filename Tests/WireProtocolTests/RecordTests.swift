@@ -82,9 +82,11 @@ internal import Testing
         #expect(throws: DecodeError.self) { try GroupRecord(key: Bytes([0]), value: nil) }
     }
 
-    @Test("the records of share and streams groups are skipped, whatever their values hold")
+    @Test(
+        "the records of streams groups and of a retired type are skipped, whatever their values hold"
+    )
     func otherGroups() throws {
-        for type: UInt8 in Array(9...15) + Array(17...23) {
+        for type: UInt8 in [9] + Array(17...23) {
             let key = Bytes([0, type, 0, 1, 0x67])
             #expect(try GroupRecord(key: key, value: Bytes([0, 0, 0xff])) == nil)
         }
