@@ -2,7 +2,7 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 
-/// Lets the quorum's leader hear from a broker that cannot fetch, usually because it waits for its disk.
+/// Tells the quorum's leader that a broker is alive while it cannot fetch, usually because of its disk.
 /// This keeps the promise of `BrokerSilences.featureName`.
 ///
 /// It sends a Fetch of epoch 0, which every leader rejects at once and without any effect. A heartbeat

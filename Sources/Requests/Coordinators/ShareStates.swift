@@ -111,7 +111,7 @@ final class ShareStates: Sendable {
         enqueue(.write(change.normalized), key) { done($0.map { _ in }) }
     }
 
-    /// Succeeds too if there is no state, or no topic.
+    /// Also succeeds if the state or the topic does not exist.
     func delete(_ key: SharePartitionKey, _ done: @escaping Done<Void>) {
         enqueue(.delete, key) { done($0.map { _ in }) }
     }

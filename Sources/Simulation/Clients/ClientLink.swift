@@ -103,7 +103,7 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         if case .open(let connection) = before { connection.close("the client ends") }
     }
 
-    /// The owner hears no more of it.
+    /// Stops notifying the owner.
     func disown() { owner = nil }
 
     /// Ends the connection as a client does that gives up on it.
