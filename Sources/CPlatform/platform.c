@@ -63,6 +63,14 @@ int apus_can_syncfs(int descriptor) {
 
 int apus_syncfs(int descriptor) { return syncfs(descriptor); }
 
+int64_t apus_cached_pages(int descriptor, int64_t position, int64_t count) {
+    // Older headers have neither the number, which x86-64 and Arm share, nor the two structures.
+    enum { cachestat = 451 };
+    uint64_t range[2] = {(uint64_t)position, (uint64_t)count};
+    struct { uint64_t cached, others[4]; } pages;
+    return syscall(cachestat, descriptor, range, &pages, 0) == 0 ? (int64_t)pages.cached : -1;
+}
+
 int apus_reserve(int descriptor, int64_t position, int64_t count) {
     return fallocate(descriptor, FALLOC_FL_KEEP_SIZE, position, count);
 }

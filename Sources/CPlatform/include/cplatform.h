@@ -58,6 +58,10 @@ int apus_can_syncfs(int descriptor);
 // syncfs, hidden by `import Glibc`.
 int apus_syncfs(int descriptor);
 
+// How many pages of these bytes of a file are in the page cache, by cachestat. -1 before Linux 6.5, or
+// where the call is not allowed.
+int64_t apus_cached_pages(int descriptor, int64_t position, int64_t count);
+
 // fallocate that keeps the file's size, hidden by `import Glibc`.
 int apus_reserve(int descriptor, int64_t position, int64_t count);
 

@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import CApusPlatform
 internal import Glibc
 
 extension FileRegion {
@@ -23,6 +24,10 @@ extension FileRegion {
         let page = Int(getpagesize())
         let first = position - position % page
         let length = position + count - first
+        // One call instead of three, and no mapping. Only a yes is believed: on an overlay file system,
+        // as in a container, the pages belong to another file and are not counted.
+        let cached = apus_cached_pages(descriptor, Int64(first), Int64(length))
+        if length > 0, cached == (length + page - 1) / page { return true }
         // Safe: the mapping is never accessed, only asked about, and is removed before this returns.
         guard let base = unsafe mmap(nil, length, PROT_NONE, MAP_SHARED, descriptor, off_t(first)),
             unsafe base != MAP_FAILED
