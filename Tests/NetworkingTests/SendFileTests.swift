@@ -64,6 +64,19 @@ struct SendFileTests {
         #expect(try client.readFrame() == expected)
     }
 
+    @Test("a region counts as cached only if all its pages are")
+    func probe() throws {
+        let file = try file(pattern(100_000))
+        func isCached(_ range: Range<Int>) -> Bool? {
+            FileRegion(file: file, position: range.lowerBound, count: range.count).probe()?.isCached
+        }
+        // Nobody has read or written the hole, so none of its pages is in memory.
+        try file.truncate(to: 64 << 20)
+        #expect(isCached(0..<100_000) == true && isCached(4095..<4097) == true)
+        #expect(isCached(50_000..<(16 << 20)) == false)
+        #expect(isCached((32 << 20)..<(33 << 20)) == false)
+    }
+
     @Test("a file that sendfile does not support is copied, and the log says so once")
     func unsupported() throws {
         // For a directory, sendfile fails with EINVAL.
