@@ -11,6 +11,7 @@ from pathlib import Path
 
 from broker import Broker, BrokerError, OutsideBroker
 from cluster import Cluster
+from wire import Connection, array
 
 
 class Skip(Exception):
@@ -97,7 +98,12 @@ class Context:
         self.brokers += 1
         cluster = Cluster(self.brokerd, self.folder / f"cluster-{self.brokers}", settings)
         try:
-            yield cluster.start()
+            cluster.start()
+            # librdkafka keeps the first list of brokers that it gets, and an admin request for a broker
+            # that is not in it waits until it times out.
+            for node in cluster.nodes:
+                require(f"brokers that {node.name} lists", cluster.SIZE, lambda: count_brokers(node))
+            yield cluster
             for node in cluster.nodes:
                 node.require_alive()
         finally:
@@ -111,6 +117,12 @@ class Context:
     def topic(self, hint: str) -> str:
         self.topics += 1
         return f"{self.prefix}{hint}-{self.topics}"
+
+
+def count_brokers(node) -> int:
+    with Connection(node.address) as connection:
+        # A Metadata response of version 1 begins with the number of brokers.
+        return connection.ask(3, 1, array([])).int32()
 
 
 def require(what, expected, find, seconds=30):
