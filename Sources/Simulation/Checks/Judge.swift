@@ -46,6 +46,11 @@ package final class Judge: Sendable {
 
     // MARK: What may be excused
 
+    /// Until when a wake-up may be late only because a simulated thread runs whole.
+    var endOfLateWakeups: MonotonicTime {
+        (clock as? SimulatedClock)?.arrivalOfSlowHandOvers ?? start
+    }
+
     /// How often the broker was started.
     var starts: Int { circumstances.withLock { $0.starts } }
 

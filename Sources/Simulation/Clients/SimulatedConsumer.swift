@@ -269,7 +269,7 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
         for (index, history) in topic.histories.prefix(asked.count).enumerated()
         where history.era == moments[index].era {
             guard let known = history.knownSince(asked[index]) else { continue }
-            let waited = loop.now.milliseconds(since: max(known, sent))
+            let waited = loop.now.milliseconds(since: max(known, sent, judge.endOfLateWakeups))
             judge.require(
                 waited <= Self.wakingMilliseconds,
                 "\(name): a long poll sleeps on for \(waited) ms, though \(history.name) has "

@@ -77,6 +77,7 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
             jobs.append(job)
         } else if agenda.clock.isOwnTime {
             // The thread that posts it gets there later than others are now.
+            agenda.clock.noteHandOver()
             agenda.at(agenda.now) { [self] in take(job) }
         } else {
             take(job)

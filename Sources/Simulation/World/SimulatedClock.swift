@@ -15,6 +15,8 @@ package final class SimulatedClock: Clock {
     private let isSomebodysOwn = Atomic<Bool>(false)
     /// `elapsed` when the running thread began.
     private let ownStart = Atomic<Int64>(0)
+    /// `elapsed` when the last slow hand-over arrives.
+    private let slowHandOver = Atomic<Int64>(0)
     private let sleeping = Mutex<SimulatedThread?>(nil)
 
     package init() {}
@@ -68,6 +70,20 @@ package final class SimulatedClock: Clock {
         beginOwnTime()
         body()
         return endOwnTime()
+    }
+
+    /// The running thread hands a job to another. A thread that runs whole has done all its work when it
+    /// began, such as taking a partition's waiters, but its jobs arrive by its own time. A real thread takes
+    /// the waiters and wakes them at one moment, so a long gap between the two is no fault of the server.
+    func noteHandOver() {
+        let now = elapsed.load(ordering: .relaxed)
+        if now - ownStart.load(ordering: .relaxed) < 1_000_000_000 { return }
+        slowHandOver.store(max(now, slowHandOver.load(ordering: .relaxed)), ordering: .relaxed)
+    }
+
+    /// By when all jobs arrive that a thread handed over a second or more after it began.
+    var arrivalOfSlowHandOvers: MonotonicTime {
+        MonotonicTime(nanoseconds: Self.startNanoseconds + slowHandOver.load(ordering: .relaxed))
     }
 
     /// The two halves of `onOwnTime`, for a thread that may stop in the middle.
