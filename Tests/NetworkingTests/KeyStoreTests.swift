@@ -199,13 +199,29 @@ import Testing
         }
     }
 
-    @Test("a DHE suite works with an RSA key, and is refused at once with a key that it cannot use")
+    /// Some systems ship OpenSSL without them. `kDHE` is OpenSSL's own name for all such suites.
+    private static var systemHasDHE: Bool {
+        var settings = TLSSettings(isServer: false)
+        return (try? settings.limit(toVersions: nil, suites: "kDHE")) != nil
+            && (try? TLSContext(settings)) != nil
+    }
+
+    @Test(
+        "a DHE suite works with an RSA key",
+        .enabled(if: systemHasDHE, "this system's OpenSSL has no DHE suites"))
     func dhe() throws {
         let suite = "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"
         var client = client(trusting: try store("Stores/root.pem"))
         try client.limit(toVersions: nil, suites: suite)
         try expectExchange(
             server(store("Stores/rsa.java8.p12", "store-pass"), suites: suite), client)
+    }
+
+    @Test("a suite for RSA keys works with one, and is refused at once with another key")
+    func suiteAndKey() throws {
+        let suite = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384"
+        try expectExchange(
+            server(rsa, suites: suite), client(trusting: store("Stores/root.pem")))
         let unfit = try server(store("server.pem"), suites: suite)
         #expect(try refusal(unfit).contains("ssl.cipher.suites"))
     }
