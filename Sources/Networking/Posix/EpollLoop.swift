@@ -72,6 +72,8 @@ protocol ReadinessSource: AnyObject {
     /// Connections whose next request waits until the loop is no longer crowded, and since when.
     private var awaitingRoom: [(connection: SocketConnection, since: MonotonicTime)] = []
     let vectors = UnsafeMutableBufferPointer<iovec>.allocate(capacity: vectorsACall)
+    /// Holds small pieces of files for the length of one system call.
+    let sendScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 128 << 10, alignment: 16)
 
     private enum LoopEnd {
         case none
@@ -91,11 +93,15 @@ protocol ReadinessSource: AnyObject {
         lastLook = turnBegan
         do { poller = try Poller() } catch {
             unsafe vectors.deallocate()
+            unsafe sendScratch.deallocate()
             throw error
         }
     }
 
-    deinit { unsafe vectors.deallocate() }
+    deinit {
+        unsafe vectors.deallocate()
+        unsafe sendScratch.deallocate()
+    }
 
     // MARK: EventLoop
 

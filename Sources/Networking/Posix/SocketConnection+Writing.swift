@@ -62,7 +62,9 @@ extension SocketConnection {
         var share = Self.bytesATurn
         let isCorked = mayWrite && output.bytesInFiles >= Self.corkedBytes
         if isCorked { cork(true) }
-        while mayWrite, let front = unsafe output.front(into: home.vectors) {
+        // TLS repeats a write that would block, so its bytes have to stay in the queue.
+        let scratch = unsafe (tls == nil ? home.sendScratch : nil)
+        while mayWrite, let front = unsafe output.front(into: home.vectors, copyingTo: scratch) {
             if case .closed = phase { return }
             if share <= 0 {
                 if isCorked { cork(false) }

@@ -20,6 +20,8 @@ package struct WriteQueue {
 
     /// What a piece costs beside its bytes.
     private static let overhead = 256
+    /// Up to this size, a piece of a file costs less to copy than to send in a packet of its own.
+    static let copiedPiece = 32 << 10
 
     package init() {}
 
@@ -47,19 +49,27 @@ package struct WriteQueue {
 
     /// Describes as much of the front as one system call takes; nil when the queue is empty.
     ///
-    /// The addresses put into `vectors` stay valid until the queue is changed.
-    func front(into vectors: UnsafeMutableBufferPointer<WriteVector>) -> Front? {
+    /// The addresses put into `vectors` stay valid until the queue or `scratch` is changed.
+    ///
+    /// - Parameter scratch: small pieces of files are read into it, and go with their neighbours.
+    ///   The queue keeps nothing there: what is not sent is read again.
+    func front(
+        into vectors: UnsafeMutableBufferPointer<WriteVector>,
+        copyingTo scratch: UnsafeMutableRawBufferPointer?
+    ) -> Front? {
         if items.isEmpty { return nil }
-        var filled = 0
+        var (filled, copied) = (0, 0)
         for index in 0..<items.count {
             let skip = index == 0 ? sentOfFirst : 0
             switch items[index] {
             case .file(let region):
-                if filled > 0 { return .memory(vectors: filled, more: true) }
-                return .file(
-                    FileRegion(
-                        file: region.file, position: region.position + skip,
-                        count: region.count - skip))
+                let rest = FileRegion(
+                    file: region.file, position: region.position + skip, count: region.count - skip)
+                guard rest.count <= Self.copiedPiece, filled < vectors.count,
+                    let copy = unsafe rest.copy(to: scratch, at: copied)
+                else { return filled > 0 ? .memory(vectors: filled, more: true) : .file(rest) }
+                unsafe vectors[filled] = unsafe WriteVector(copy, skipping: 0)
+                (filled, copied) = (filled + 1, copied + rest.count)
             case .bytes(let bytes):
                 if filled == vectors.count { return .memory(vectors: filled, more: false) }
                 unsafe vectors[filled] = unsafe bytes.withUnsafeBytes { memory in
@@ -124,6 +134,19 @@ package struct WriteQueue {
     package mutating func removeAll() {
         items.removeAll()
         (sentOfFirst, count, bytesInMemory) = (0, 0, 0)
+    }
+}
+
+extension FileRegion {
+    /// nil without room, and if the file does not give all of it. Sending it as a file reports that.
+    fileprivate func copy(
+        to memory: UnsafeMutableRawBufferPointer?, at start: Int
+    ) -> UnsafeRawBufferPointer? {
+        // Safe: the part lies within the caller's memory.
+        guard let memory = unsafe memory, start + count <= memory.count else { return nil }
+        let part = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[start..<start + count])
+        guard unsafe (try? file.read(into: part, at: position)) == count else { return nil }
+        return UnsafeRawBufferPointer(part)
     }
 }
 
