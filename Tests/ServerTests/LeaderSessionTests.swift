@@ -1,5 +1,8 @@
+import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
+import Dispatch
 import Testing
 
 @testable import ApusReplication
@@ -211,7 +214,45 @@ extension FetchRequest {
         #expect((part?.partitions.first?.records?.count ?? 0) > 0)
     }
 
-    private func handler(for topics: [String: LonePartition]) throws -> FetchHandler {
+    @Test("bring in one round all that another loop appends in one turn")
+    func oneRound() throws {
+        let (first, second) = (try LonePartition(), try LonePartition())
+        for lone in [first, second] { try lone.elect(1, epoch: 6, followers: [2]) }
+        let producers = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
+        defer { producers.shutdown(drainMilliseconds: 0) }
+        let fixture = try HandlerFixture(
+            handler(for: ["a": first, "b": second], loops: producers.loops))
+        let (follower, other) = (try fixture.connect(), try fixture.connect())
+        func settle() throws {
+            for _ in 0..<3 { _ = try other.call(fetchRequest("a", from: 0), version: 12) }
+        }
+        let opened = try follower.call(fetch(by: 2, [("a", 0), ("b", 0)], epoch: 0), version: 12)
+        let held = try follower.send(
+            fetch(by: 2, [], session: opened.sessionId, epoch: 1, maxWaitMs: 60_000), version: 12)
+        try settle()
+        let (appended, goOn) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        let deadline = DispatchTime.now() + .seconds(HangDeadline.seconds)
+        let batches = [(first.partition, try batch(["x"])), (second.partition, try batch(["y"]))]
+        producers.loops[0].execute {
+            for (partition, records) in batches {
+                _ = try? partition.append(records, acks: 1, now: PosixClock().wall())
+                appended.signal()
+                _ = goOn.wait(timeout: deadline)
+            }
+        }
+        for _ in batches {
+            try #require(appended.wait(timeout: deadline) == .success)
+            try settle()
+            goOn.signal()
+        }
+        let news = try follower.receive(FetchRequest.self, version: 12, correlation: held)
+        let filled = news.responses.filter { ($0.partitions.first?.records?.count ?? 0) > 0 }
+        #expect(filled.map(\.topic) == ["a", "b"])
+    }
+
+    private func handler(
+        for topics: [String: LonePartition], loops: [any EventLoop] = []
+    ) throws -> FetchHandler {
         var replicas = LocalReplicas()
         for (name, lone) in topics { replicas.partitions[name] = [lone.partition] }
         let any = try #require(topics.values.first)
@@ -221,7 +262,7 @@ extension FetchRequest {
         return FetchHandler(
             view: view, sessions: FetchSessions(limit: 1) { _, _ in },
             followers: FollowerSessions(
-                view: view, longPolls: polls, world: world, limit: 1, maxBytes: 1000
+                view: view, longPolls: polls, world: world, limit: 1, maxBytes: 1000, loops: loops
             ) { _, _ in }, longPolls: polls, world: world, maxBytes: 1000)
     }
 }

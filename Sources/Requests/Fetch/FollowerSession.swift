@@ -153,7 +153,10 @@ final class FollowerSession: PartitionWaiter, Sendable {
             defer { woken.mustTell = false }
             return woken.mustTell
         }
-        if mustTell { connection.loop.execute { [self] in readWoken() } }
+        guard mustTell else { return }
+        // After the turn of the loop that appends, so that all it appends shares one fetch round.
+        let waker = context.loops.first { $0.isCurrent } ?? connection.loop
+        waker.execute { [self] in connection.loop.enter { [self] in readWoken() } }
     }
 
     private func readWoken() {
@@ -271,6 +274,8 @@ final class FollowerSessions: Sendable {
     let longPolls: LongPolls
     let maxBytes: Int
     let checks: ReadChecks?
+    /// Those that append records.
+    let loops: [any EventLoop]
     let suspect: @Sendable (Partition, Offset) -> Void
     private let world: World
     private let limit: Int
@@ -279,7 +284,8 @@ final class FollowerSessions: Sendable {
     /// - Parameter limit: `max.incremental.fetch.session.cache.slots`
     init(
         view: CurrentView, longPolls: LongPolls, world: World, limit: Int, maxBytes: Int,
-        checks: ReadChecks? = nil, suspect: @escaping @Sendable (Partition, Offset) -> Void
+        checks: ReadChecks? = nil, loops: [any EventLoop] = [],
+        suspect: @escaping @Sendable (Partition, Offset) -> Void
     ) {
         self.view = view
         self.longPolls = longPolls
@@ -287,6 +293,7 @@ final class FollowerSessions: Sendable {
         self.limit = limit
         self.maxBytes = maxBytes
         self.checks = checks
+        self.loops = loops
         self.suspect = suspect
         longPolls.whenEnded { [weak self] in self?.endAll() }
     }

@@ -1,4 +1,5 @@
 package import ApusCoordination
+package import ApusNetworking
 package import ApusPrimitives
 package import ApusReplication
 package import ApusSettings
@@ -13,7 +14,7 @@ package enum BrokerRoutes {
         quorum: QuorumDriver, peers: QuorumPeers,
         coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
         longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves,
-        meters: BrokerMeters?,
+        meters: BrokerMeters?, loops: [any EventLoop],
         shares: ShareLeader, contentLimit: Int, rules: AnswerRules
     ) -> [RequestRouter] {
         let world = storage.world
@@ -35,7 +36,8 @@ package enum BrokerRoutes {
                     followers: FollowerSessions(
                         view: view, longPolls: longPolls, world: world,
                         limit: configuration.fetchSessionSlots,
-                        maxBytes: configuration.fetchMaxBytes, checks: checks, suspect: suspect),
+                        maxBytes: configuration.fetchMaxBytes, checks: checks, loops: loops,
+                        suspect: suspect),
                     longPolls: longPolls, world: world, maxBytes: configuration.fetchMaxBytes,
                     checks: checks)),
             Route(

@@ -150,7 +150,8 @@ package final class Broker: Sendable {
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
-            damage: damage, checks: checks, moves: moves, meters: metrics?.meters, shares: shares,
+            damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
+            loops: network.loops, shares: shares,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
             rules: Self.answerRules(memory, member.security, partitions.view, throttles, world))
         metrics?.serve(
