@@ -1,12 +1,15 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 /// One round of a group commit: those it is for, and what each of their logs has to sync.
 struct CommitRound {
     /// A log's part. Its plan is nil where everything is on disk already.
-    private struct Part {
+    private struct Part: Sendable {
         let log: Log
         var depth: CommitDepth
         var plan: FlushPlan?
+        /// The next `leader-epoch-checkpoint`, written under its temporary name.
+        var epochFile: (any File)?
         var isGathered = false
         var error: LogError?
         var progress: CommitProgress?
@@ -39,6 +42,8 @@ struct CommitRound {
                     parts[index].depth, descriptors: descriptors - held)
                 parts[index].isGathered = true
                 held += parts[index].plan?.syncCount ?? 0
+                parts[index].epochFile = try parts[index].log.stageEpochs()
+                if parts[index].epochFile != nil { held += 1 }
             } catch {
                 parts[index].error = error
             }
@@ -48,10 +53,17 @@ struct CommitRound {
     /// Writes the leader epochs of the records that were gathered: below the recovery point nothing
     /// else brings them back. Where that fails the log's recovery point stays, and those who wait
     /// for it hear of it.
-    mutating func writeEpochs() {
-        for index in parts.indices where parts[index].isGathered {
+    mutating func writeEpochs(_ syncs: SharedSyncs) {
+        let staged = parts.indices.filter { parts[$0].epochFile != nil }
+        if staged.isEmpty { return }
+        run(staged, files: staged.count, syncs, isWhole: false) { (part) throws(LogError) in
+            try part.log.context.writing { () throws(FileError) in
+                try part.epochFile?.synchronize()
+            }
+        }
+        for index in staged where parts[index].error == nil {
             do throws(LogError) {
-                try parts[index].log.writeEpochs(
+                try parts[index].log.installEpochs(
                     isNameSynced: parts[index].plan?.syncsNames ?? false)
             } catch {
                 parts[index].error = error
@@ -62,32 +74,48 @@ struct CommitRound {
     /// Syncs that would do, one for each file.
     var syncCount: Int { parts.reduce(0) { $0 + ($1.plan?.syncCount ?? 0) } }
 
-    /// Syncs file by file, and no more after the first failure.
-    mutating func synchronizeEachFile(_ files: any FileSystem) {
-        for index in parts.indices {
-            guard let plan = parts[index].plan else { continue }
-            let log = parts[index].log
+    /// Syncs what was gathered, and no more once the directory is offline.
+    mutating func synchronize(_ syncs: SharedSyncs, isWhole: Bool) {
+        let planned = parts.indices.filter { parts[$0].plan != nil }
+        run(planned, files: syncCount, syncs, isWhole: isWhole) { (part) throws(LogError) in
             do throws(FileError) {
-                try plan.synchronize(files)
-            } catch  where error.isMissing && log.isShut {
+                try part.plan?.synchronize(part.log.context.world.files)
+            } catch  where error.isMissing && part.log.isShut {
                 // Deleted meanwhile: the directory has another name, and nobody will look for the
                 // records.
-                parts[index].error = .closed(log.topicPartition)
+                throw .closed(part.log.topicPartition)
+            } catch  where error.isOutOfDescriptors {
+                // Only the directory had to be opened: the files are synced.
+                part.log.state.withLock { $0.contents?.hasUnsyncedNames = true }
+                throw .io(error)
             } catch {
-                // With the directory offline `conclude` finds every log failed.
-                _ = log.context.fail(error)
-                return
+                throw part.log.context.fail(error)
             }
         }
     }
 
-    mutating func synchronize(_ volume: any Volume) {
+    /// Syncs the files of the parts `chosen`: by `sync` for each of them, or with the whole file system.
+    /// With the directory offline `conclude` finds every log failed.
+    private mutating func run(
+        _ chosen: [Int], files: Int, _ syncs: SharedSyncs, isWhole: Bool,
+        _ sync: @escaping @Sendable (Part) throws(LogError) -> Void
+    ) {
+        guard let context = parts.first?.log.context, context.failure == nil else { return }
+        let errors = Mutex<[(index: Int, error: LogError)]>([])
         do throws(FileError) {
-            try volume.synchronize()
+            try syncs.synchronize(files: files, inSteps: chosen.count, isWhole: isWhole) {
+                [parts] (step) throws(FileError) in
+                if let failure = context.failure { throw failure }
+                do throws(LogError) {
+                    try sync(parts[chosen[step]])
+                } catch {
+                    errors.withLock { $0.append((chosen[step], error)) }
+                }
+            }
         } catch {
-            // One failure takes the directory offline, which all its logs share.
-            _ = parts.first?.log.context.fail(error)
+            _ = context.fail(error)
         }
+        for (index, error) in errors.withLock({ $0 }) { parts[index].error = error }
     }
 
     /// Takes note in each log of what was synced, and tells those who waited. Returns those whose

@@ -20,10 +20,10 @@ internal import ApusPrimitives
 /// waits for everybody's dirty pages, and a quorum that waits that long loses its leader.
 final class GroupCommit: Sendable {
     private let world: World
-    private let volume: (any Volume)?
+    /// Also for files and directories that hold no records.
+    let syncs: SharedSyncs
     private let pool: FilePool
     private let rounds = Guarded(CommitRounds())
-    private let costs = Guarded(SyncCosts())
     /// Takes every request for the metadata log, because a log must not be in two rounds at once.
     /// nil in that instance itself.
     private let metadata: GroupCommit?
@@ -39,7 +39,7 @@ final class GroupCommit: Sendable {
     private init(world: World, volume: (any Volume)?, pool: FilePool, metadata: GroupCommit?) {
         self.metadata = metadata
         self.world = world
-        self.volume = volume
+        syncs = SharedSyncs(world: world, volume: volume)
         self.pool = pool
     }
 
@@ -146,40 +146,10 @@ final class GroupCommit: Sendable {
     private func carryOut(_ waiters: [CommitWaiter]) -> [CommitWaiter] {
         var round = CommitRound(waiters)
         round.plan(descriptors: pool.limit / 2)
-        round.writeEpochs()
-        let count = round.syncCount
-        if count > 0 {
-            let isWhole = volume != nil && mustSyncAll()
-            choosing(
-                count, isWhole: isWhole, { round.synchronize($0) },
-                { round.synchronizeEachFile(world.files) })
+        round.writeEpochs(syncs)
+        if round.syncCount > 0 {
+            round.synchronize(syncs, isWhole: syncs.hasVolume && mustSyncAll())
         }
         return round.conclude()
-    }
-
-    /// Syncs `count` files and directories that hold no records: by `each`, or with the file system
-    /// as a whole where that costs less. What it throws has to take the directory offline.
-    func synchronize(
-        count: Int, each: () throws(FileError) -> Void
-    ) throws(FileError) {
-        try choosing(
-            count, isWhole: false, { (volume) throws(FileError) in try volume.synchronize() }, each)
-    }
-
-    /// Calls the one of both that costs less for so many files, and learns what it cost.
-    private func choosing<Failure: Error>(
-        _ count: Int, isWhole: Bool, _ whole: (any Volume) throws(Failure) -> Void,
-        _ each: () throws(Failure) -> Void
-    ) throws(Failure) {
-        let before = world.clock.monotonic().nanoseconds
-        if let volume, isWhole || costs.withLock({ $0.prefersFileSystem(toFiles: count) }) {
-            try whole(volume)
-            let spent = world.clock.monotonic().nanoseconds - before
-            costs.withLock { $0.note(fileSystem: spent) }
-        } else {
-            try each()
-            let spent = world.clock.monotonic().nanoseconds - before
-            costs.withLock { $0.note(files: count, nanoseconds: spent) }
-        }
     }
 }

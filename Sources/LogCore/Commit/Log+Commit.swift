@@ -65,26 +65,81 @@ extension Log {
 
     /// Replaces `leader-epoch-checkpoint`, durably, where the log knows something else. Blocks.
     ///
+    /// - Throws: `io` for a full disk: the file says what it said before.
+    func writeEpochs() throws(LogError) {
+        // Who comes later writes what is later.
+        try epochFile.withLock { (file) throws(LogError) in
+            file.wasOvertaken = true
+            try replaceEpochs()
+        }
+    }
+
+    /// The first step of `writeEpochs`, for a round in which many logs share the syncs: writes the file
+    /// under its temporary name. The caller syncs what this returns, and then calls `installEpochs`.
+    /// Returns nil if nothing has to be written.
+    func stageEpochs() throws(LogError) -> (any File)? {
+        try epochFile.withLock { (file) throws(LogError) -> (any File)? in
+            guard let (path, epochs) = try unwrittenEpochs() else { return nil }
+            file = StagedEpochs(epochs: epochs)
+            return try writeTemporary(epochs, for: path)
+        }
+    }
+
+    /// Gives the staged file its name. If `writeEpochs` came in between, what was staged may tell of
+    /// records that are gone, so the file is written again. Blocks.
+    ///
     /// - Parameter isNameSynced: the caller syncs the log's directory afterwards, before anything counts
     ///   as flushed.
-    /// - Throws: `io` for a full disk: the file says what it said before.
-    func writeEpochs(isNameSynced: Bool = false) throws(LogError) {
-        // Who comes later writes what is later.
-        try epochFile.withLock { (_) throws(LogError) in
-            let (directory, epochs, end) = try withContents { (contents, _) throws(LogError) in
-                (contents.directory, contents.epochs, contents.endOffset)
+    func installEpochs(isNameSynced: Bool) throws(LogError) {
+        try epochFile.withLock { (file) throws(LogError) in
+            let staged = exchange(&file, with: StagedEpochs())
+            let path = try withContents { (contents, _) throws(LogError) in
+                contents.path(LeaderEpochCheckpoint.fileName)
             }
-            if !epochs.isDirty(logEnd: end) { return }
+            guard staged.wasOvertaken else {
+                return try rename(staged.epochs, to: path, isNameSynced: isNameSynced)
+            }
             try context.writing { () throws(FileError) in
-                try context.files.replace(
-                    directory + "/" + LeaderEpochCheckpoint.fileName,
-                    with: LeaderEpochCheckpoint.encode(epochs.entries))
-                if !isNameSynced { try context.files.synchronizeDirectory(directory) }
+                try context.files.removeIfPresent([path + ".tmp"])
             }
-            try withContents { (contents, _) throws(LogError) in
-                contents.epochs.noteWrite(of: epochs)
-            }
+            try replaceEpochs()
         }
+    }
+
+    /// - Precondition: `epochFile` is held, as for the functions below.
+    private func replaceEpochs() throws(LogError) {
+        guard let (path, epochs) = try unwrittenEpochs() else { return }
+        let file = try writeTemporary(epochs, for: path)
+        try context.writing { () throws(FileError) in try file.synchronize() }
+        try rename(epochs, to: path, isNameSynced: false)
+    }
+
+    private func unwrittenEpochs() throws(LogError) -> (String, LeaderEpochs)? {
+        try withContents { (contents, _) throws(LogError) -> (String, LeaderEpochs)? in
+            guard contents.epochs.isDirty(logEnd: contents.endOffset) else { return nil }
+            return (contents.path(LeaderEpochCheckpoint.fileName), contents.epochs)
+        }
+    }
+
+    private func writeTemporary(
+        _ epochs: LeaderEpochs, for path: String
+    ) throws(LogError) -> any File {
+        try context.writing { () throws(FileError) -> any File in
+            let file = try context.files.open(path + ".tmp", .replace).holding()
+            try file.write(LeaderEpochCheckpoint.encode(epochs.entries), at: 0)
+            return file
+        }
+    }
+
+    private func rename(
+        _ epochs: LeaderEpochs, to path: String, isNameSynced: Bool
+    ) throws(LogError) {
+        let directory = state.withLock { $0.directory }
+        try context.writing { () throws(FileError) in
+            try context.files.rename(path + ".tmp", to: path)
+            if !isNameSynced { try context.files.synchronizeDirectory(directory) }
+        }
+        try withContents { (contents, _) throws(LogError) in contents.epochs.noteWrite(of: epochs) }
     }
 
     /// Takes note that a plan, if there was one, has been carried out.
@@ -96,4 +151,11 @@ extension Log {
             return contents.commitProgress(after: plan)
         }
     }
+}
+
+/// What a round has written under the temporary name of `leader-epoch-checkpoint`.
+struct StagedEpochs: Sendable {
+    var epochs = LeaderEpochs()
+    /// A truncation has brought the file up to date since, and may have used the temporary name.
+    var wasOvertaken = false
 }

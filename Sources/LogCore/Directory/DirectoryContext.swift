@@ -56,9 +56,10 @@ final class DirectoryContext: Sendable {
         let isFirst = cause.withLock { cause in
             if cause != nil { return false }
             cause = error
+            // Under the lock, so that whoever sees the cause sees the flag too.
+            failed.store(true, ordering: .releasing)
             return true
         }
-        failed.store(true, ordering: .releasing)
         if isFirst {
             world.log(.error, "log directory \(path) goes offline: \(error)")
             troubleObserver.withLock { $0 }()

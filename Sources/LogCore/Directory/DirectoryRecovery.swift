@@ -3,6 +3,9 @@ internal import Synchronization
 
 /// Recovers the logs of a directory whose last owner did not stop cleanly, several at a time.
 ///
+/// One sync of the whole file system comes first, if there is such a call. After it, a log that ends at
+/// its recovery point, has no file to repair or remove and has no transaction index needs no further sync.
+///
 /// Each log is checked by one thread, in slices of the directory: a slice is checked, then synced
 /// in one round, so that what was checked need not be checked again after the next crash. Findings
 /// are in the order of the partitions, whichever was through first.
@@ -40,12 +43,15 @@ struct DirectoryRecovery {
 
     /// - Throws: `offline` only. What keeps one log from being recovered is a finding.
     func run() throws(LogError) -> [RecoveryReport.Finding] {
+        let isSynced = try context.committing { () throws(FileError) in
+            try context.commits.syncs.synchronizeLeftovers(ofLogs: logs.count)
+        }
         let counter = ProgressCounter(logs: logs.count, bytes: bytesToRecover(), showProgress)
         var findings: [RecoveryReport.Finding] = []
         var start = 0
         while start < logs.count {
             let slice = logs[start..<min(start + Self.sliceCount, logs.count)]
-            for (log, outcome) in zip(slice, recover(slice, counter)) {
+            for (log, outcome) in zip(slice, recover(slice, isSynced: isSynced, counter)) {
                 findings += outcome.findings.map { .init(partition: log.topicPartition, kind: $0) }
             }
             try context.requireOnline()
@@ -63,11 +69,14 @@ struct DirectoryRecovery {
     }
 
     /// Checks some logs and syncs those that are sound.
-    private func recover(_ slice: ArraySlice<Log>, _ counter: ProgressCounter) -> [Outcome] {
+    private func recover(_ slice: ArraySlice<Log>, isSynced: Bool, _ counter: ProgressCounter)
+        -> [Outcome]
+    {
         let outcomes = Mutex<[Int: Outcome]>([:])
-        context.world.background.concurrently(slice.count) { number in
+        // No step throws: a failure is an outcome.
+        try? context.commits.syncs.waits.run(slice.count, onAllProcessors: true) { number in
             let log = slice[slice.startIndex + number]
-            let outcome = check(log, counter)
+            let outcome = check(log, isSynced: isSynced, counter)
             outcomes.withLock { $0[number] = outcome }
             counter.note(log: log.topicPartition)
         }
@@ -84,10 +93,11 @@ struct DirectoryRecovery {
         return ordered
     }
 
-    private func check(_ log: Log, _ counter: ProgressCounter) -> Outcome {
+    private func check(_ log: Log, isSynced: Bool, _ counter: ProgressCounter) -> Outcome {
         do throws(LogError) {
             return .recovered(
-                try log.load { counter.note(bytes: $0, of: log.topicPartition) })
+                try log.load(isSynced: isSynced) { counter.note(bytes: $0, of: log.topicPartition) }
+            )
         } catch .corrupt(let file, let position, let reason) {
             return .damaged(.corrupt(file: file, position: position, reason: reason))
         } catch {

@@ -104,12 +104,26 @@ extension LogDirectory {
             try file.write(PartitionMetadata.encode(log.topicID), at: 0)
             metadata.append((file, path))
         }
-        try context.commits.synchronize(count: new.count) { () throws(FileError) in
-            for (file, _) in metadata { try file.synchronize() }
+        try synchronize(count: new.count) { [metadata] (number) throws(FileError) in
+            try metadata[number].file.synchronize()
         }
         for (_, path) in metadata { try files.rename(path + ".tmp", to: path) }
-        try context.commits.synchronize(count: new.count + 1) { () throws(FileError) in
-            for directory in directories + [path] { try files.synchronizeDirectory(directory) }
+        let changed = directories + [path]
+        try synchronize(count: changed.count) { (number) throws(FileError) in
+            try files.synchronizeDirectory(changed[number])
+        }
+    }
+
+    /// A failed sync takes the directory offline even on a full disk: `syncfs` reports the failed
+    /// write-back of any file, and only once.
+    private func synchronize(
+        count: Int, _ step: @escaping OverlappedWaits.Step
+    ) throws(FileError) {
+        do throws(FileError) {
+            try context.commits.syncs.synchronize(files: count, inSteps: count, step)
+        } catch {
+            if !error.isOutOfDescriptors { _ = context.fail(error) }
+            throw error
         }
     }
 

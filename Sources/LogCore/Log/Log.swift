@@ -28,7 +28,7 @@ package final class Log: Sendable {
     /// What the checkpoints said when the directory was opened.
     let plan: OpeningPlan
     let restructuring = Guarded((), rank: .restructuring)
-    let epochFile = Guarded((), rank: .epochFile)
+    let epochFile = Guarded(StagedEpochs(), rank: .epochFile)
     /// A transaction of the embedded store rests on where the log ends. Set before it looks there.
     let isEndHeld = Atomic(false)
     /// The topic's id. Not in `state`: who asks for it does not wait until the log is open.
@@ -149,7 +149,7 @@ package final class Log: Sendable {
     }
 
     func open(
-        _ state: inout State, scanned: (Int) -> Void = { _ in }
+        _ state: inout State, isSynced: Bool = false, scanned: (Int) -> Void = { _ in }
     ) throws(LogError) -> [RecoveryReport.Finding.Kind] {
         switch state.phase {
         case .unopened:
@@ -158,7 +158,7 @@ package final class Log: Sendable {
                 plan: plan, configuration: state.configuration,
                 highWatermark: state.highWatermarkBefore, now: context.world.clock.wall())
             do throws(LogError) {
-                var contents = try loader.load(scanned: scanned)
+                var contents = try loader.load(isSynced: isSynced, scanned: scanned)
                 if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
                     contents.epochs.find(begun.epoch, from: begun.start)
                 }
@@ -205,10 +205,13 @@ package final class Log: Sendable {
 
     /// Opens the log now, and after a crash recovers it. Returns what that found.
     ///
-    /// - Parameter scanned: called for each segment that was checked, with its size.
-    func load(scanned: (Int) -> Void) throws(LogError) -> [RecoveryReport.Finding.Kind] {
+    /// The parameters are those of `LogLoader.load`.
+    func load(
+        isSynced: Bool, scanned: (Int) -> Void
+    ) throws(LogError) -> [RecoveryReport.Finding.Kind] {
         let (findings, end) = try state.withLock { (state) throws(LogError) in
-            let findings = state.contents == nil ? try open(&state, scanned: scanned) : []
+            let findings =
+                state.contents == nil ? try open(&state, isSynced: isSynced, scanned: scanned) : []
             return (findings, state.contents?.endOffset)
         }
         // What was cut off takes what cleaning had done there with it.

@@ -34,7 +34,7 @@ extension LogContents {
     }
 
     /// Gathers what is not known to be on disk; nil when there is nothing. The leader epochs are
-    /// written by `Log.writeEpochs`.
+    /// written by `Log.stageEpochs`.
     ///
     /// Down to the records only, index entries stay in memory until enough wait to be worth their
     /// own sync: who recovers makes them again.
@@ -52,6 +52,8 @@ extension LogContents {
             }
         }
         if depth == .everything { try writeIndexesIfRoom() }
+        // The round is about to rename the epochs' file.
+        if epochs.isDirty(logEnd: endOffset) { hasUnsyncedNames = true }
         let isBehind = recoveryPoint < endOffset
         let first = isBehind ? segmentIndex(for: recoveryPoint) ?? 0 : segments.count
         // Also where no record is missing: what was cut off must not come back.

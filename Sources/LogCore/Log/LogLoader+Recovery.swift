@@ -14,7 +14,7 @@ extension LogLoader {
     /// Checks the segments that reach beyond the recovery point and cuts the log at the first batch
     /// there that is not whole.
     mutating func recover(
-        _ contents: inout LogContents, _ scanned: (Int) -> Void
+        _ contents: inout LogContents, isSynced: Bool, _ scanned: (Int) -> Void
     ) throws(LogError) {
         let first = firstToScan(contents)
         var index = first
@@ -24,6 +24,18 @@ extension LogLoader {
         // may know leaders whose records were lost.
         let flushed = contents.epochs.entries.isEmpty ? .zero : plan.recoveryPoint
         contents.epochs.truncate(toEnd: flushed)
+        if first == contents.activeIndex, flushed == plan.recoveryPoint,
+            try contents.segments[first].isComplete(
+                endingAt: flushed, indexInterval: configuration.indexIntervalBytes, context)
+        {
+            if !isSynced { contents.segments[first].distrust() }
+            try context.reading { () throws(FileError) in
+                try contents.segments[first].opened(files).releaseReserved()
+            }
+            scanned(contents.segments[first].size)
+            contents.endOffset = flushed
+            return
+        }
         let settled = settledEnd
         while index < contents.segments.count {
             if index > first, end != contents.segments[index].baseOffset,
@@ -32,6 +44,7 @@ extension LogLoader {
                 try removeSegments(from: index, &contents)
                 break
             }
+            if !isSynced { contents.segments[index].distrust() }
             var epochs = contents.epochs
             var hasGaps = contents.hasCopiedGaps
             var next: Offset?

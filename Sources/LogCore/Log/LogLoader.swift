@@ -56,8 +56,12 @@ struct LogLoader {
 
     var files: any FileSystem { context.files }
 
-    /// - Parameter scanned: called for each segment that was checked after a crash, with its size.
-    mutating func load(scanned: (Int) -> Void = { _ in }) throws(LogError) -> LogContents {
+    /// - Parameters:
+    ///   - isSynced: all that the last owner wrote has been synced since, and nothing has changed after that.
+    ///   - scanned: called for each segment that was checked after a crash, with its size.
+    mutating func load(
+        isSynced: Bool, scanned: (Int) -> Void
+    ) throws(LogError) -> LogContents {
         let found = try PartitionFiles(in: directory, context)
         var contents = LogContents(
             context: context, partition: partition, directory: directory,
@@ -72,14 +76,18 @@ struct LogLoader {
         contents.startOffset = max(plan.startOffset, contents.segments[0].baseOffset)
         if !configuration.toleratesLoss { try requireWhole(contents) }
         if plan.isClean { isTrusted = try measure(&contents, found) }
-        // After a crash also what the last owner made and did not sync.
-        contents.hasUnsyncedNames = !isTrusted || found.indexed.count < max(found.logs.count, 1)
+        // After a crash also what the last owner made and did not sync. Recovery may remove a
+        // transaction index.
+        let areNamesOnDisk =
+            isTrusted || (isSynced && !found.wasRepaired && found.transactional.isEmpty)
+        contents.hasUnsyncedNames =
+            !areNamesOnDisk || found.indexed.count < max(found.logs.count, 1)
         if !isTrusted {
             // A crash before the first checkpoint: nothing is known to be replicated.
             contents.highWatermark = contents.highWatermark ?? .zero
             // Those that are not scanned below.
             try rebuildMissingIndexes(&contents, firstToScan(contents), found)
-            try recover(&contents, scanned)
+            try recover(&contents, isSynced: isSynced, scanned)
         }
         if !isTrusted || epochs == nil { try recallEpochs(&contents) }
         try settle(&contents)
@@ -152,6 +160,7 @@ struct LogLoader {
         for index in 0..<count where contents.segments[index].size > 0 {
             let base = contents.segments[index].baseOffset
             if found.indexed.contains(base) { continue }
+            contents.segments[index].distrust()
             context.world.log(
                 .warn,
                 "log \(partition): the indexes of segment \(base) are missing, and are rebuilt")

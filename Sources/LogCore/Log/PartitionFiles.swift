@@ -12,6 +12,8 @@ struct PartitionFiles {
     private(set) var transactional: Set<Offset> = []
     /// Offsets of snapshots, ascending.
     private(set) var snapshots: [Offset] = []
+    /// Files were removed or renamed.
+    private(set) var wasRepaired = false
 
     /// - `.deleted` and `.tmp` go: the first were on their way out, the second never finished.
     /// - `.cleaned` go: cleaning had not finished, the originals are there. `.swap` files at or
@@ -42,6 +44,7 @@ struct PartitionFiles {
             case .other: break
             }
         }
+        wasRepaired = !(leftovers.isEmpty && cleaned.isEmpty && swaps.isEmpty)
         try Self.remove(leftovers, in: directory, context)
         let isUnfinished = { (swap: SwapFile) in firstCleaned.map { swap.base >= $0 } ?? false }
         // In two steps: a `.swap` without the `.cleaned` beside it would pass for finished.
@@ -159,6 +162,7 @@ struct PartitionFiles {
                     continue
                 }
                 context.world.log(.warn, "\(directory)/\(name) belongs to no segment: removed")
+                wasRepaired = true
                 try context.committing { () throws(FileError) in
                     try context.files.remove(directory + "/" + name)
                 }

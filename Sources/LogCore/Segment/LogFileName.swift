@@ -25,29 +25,36 @@ enum LogFileName: Equatable {
     case other
 
     init(_ name: String) {
-        if name.hasSuffix(".deleted") {
-            self = .deleted
-        } else if name.hasSuffix(".tmp") {
-            self = .temporary
-        } else if name.hasSuffix(".cleaned") {
-            self = .cleaned(Self.parse(name.dropLast(".cleaned".utf8.count))?.0)
-        } else if name.hasSuffix(".swap"), let (base, kind) = Self.parse(name.dropLast(5)) {
-            self = .swap(base, kind)
-        } else if let (base, kind) = Self.parse(name[...]) {
+        // By bytes: a start takes several names apart for each of many thousand partitions.
+        let bytes = name[...].utf8
+        let dot = bytes.lastIndex(of: UInt8(ascii: ".")) ?? bytes.endIndex
+        func ends(in suffix: String) -> Bool { bytes[dot...].elementsEqual(suffix.utf8) }
+        if let (base, kind) = Self.parse(bytes) {
             self = .live(base, kind)
+        } else if ends(in: ".deleted") {
+            self = .deleted
+        } else if ends(in: ".tmp") {
+            self = .temporary
+        } else if ends(in: ".cleaned") {
+            self = .cleaned(Self.parse(bytes[..<dot])?.0)
+        } else if ends(in: ".swap"), let (base, kind) = Self.parse(bytes[..<dot]) {
+            self = .swap(base, kind)
         } else {
             self = .other
         }
     }
 
-    private static func parse(_ name: Substring) -> (Offset, Kind)? {
-        guard let dot = name.firstIndex(of: "."),
-            let kind = Kind(rawValue: String(name[name.index(after: dot)...]))
-        else { return nil }
-        let digits = name[..<dot]
-        // Without the check a sign would pass.
-        guard digits.utf8.count == 20, digits.utf8.allSatisfy({ $0 >= 0x30 && $0 <= 0x39 }),
-            let value = Int64(digits), value <= Offset.largestBase.rawValue
+    private static func parse(_ name: Substring.UTF8View) -> (Offset, Kind)? {
+        var rest = name
+        var value: Int64 = 0
+        for _ in 0..<20 {
+            guard let digit = rest.popFirst(), digit >= 0x30, digit <= 0x39 else { return nil }
+            let units = Int64(digit - 0x30)
+            guard value <= (Offset.largestBase.rawValue - units) / 10 else { return nil }
+            value = value * 10 + units
+        }
+        guard rest.popFirst() == UInt8(ascii: "."),
+            let kind = Kind.allCases.first(where: { rest.elementsEqual($0.rawValue.utf8) })
         else { return nil }
         return (Offset(value), kind)
     }

@@ -12,6 +12,8 @@ struct SegmentScan {
 }
 
 extension Segment {
+    private static let checksumBufferBytes = 1 << 18
+
     /// Learns, after a clean stop, the end of the log and the greatest timestamp: walks from the
     /// last index entry to the end. Returns the offset after the last batch.
     mutating func measureTail(_ context: DirectoryContext) throws(LogError) -> Offset {
@@ -65,10 +67,9 @@ extension Segment {
         trusted: Offset, before successor: Offset?, _ context: DirectoryContext,
         _ configuration: LogConfiguration, _ visit: (RecordBatchHeader) -> Void
     ) throws(LogError) -> SegmentScan {
-        distrust()
         let start = try keepTrustedIndexes(trusted, context, configuration)
         let file = try context.reading { () throws(FileError) in try opened(context.files) }
-        let buffer = ByteStorage(capacity: 1 << 18)
+        let buffer = ByteStorage(capacity: min(size - start, Self.checksumBufferBytes))
         var scanner = BatchScanner(file: file, from: start, to: size, firstChunk: 65_536)
         var next = baseOffset
         // The last batch passed, as long as it may not be where it says.
@@ -104,6 +105,64 @@ extension Segment {
                 scanner.pass(header)
             }
         }
+    }
+
+    /// Whether the segment is as a clean stop at offset `end` leaves it, so that recovery has nothing to
+    /// write: its last batches are whole and end there, and its indexes agree with them. If so, its
+    /// greatest timestamp is known afterwards.
+    mutating func isComplete(
+        endingAt end: Offset, indexInterval: Int, _ context: DirectoryContext
+    ) throws(LogError) -> Bool {
+        let (files, bound, size) = (context.files, end.distance(from: baseOffset), size)
+        typealias Entries = (
+            time: TimeIndexEntry?, first: OffsetIndexEntry?, last: OffsetIndexEntry?
+        )
+        let entries = try context.reading { () throws(FileError) -> Entries? in
+            guard bound > 0 || size == 0,
+                try timeIndex.isSound(
+                    files, where: { (0..<max(bound, 0)).contains(Int64($0.relativeOffset)) }),
+                try offsetIndex.isSound(
+                    files,
+                    where: { $0.relativeOffset >= 0 && $0.position > 0 && Int($0.position) < size })
+            else { return nil }
+            let time = try timeIndex.last(files)
+            let first = try offsetIndex.floor(files) {
+                $0.relativeOffset <= time?.relativeOffset ?? -1
+            }
+            return (time, first, try offsetIndex.last(files))
+        }
+        guard let entries else { return false }
+        let start = Int(entries.first?.position ?? 0)
+        let file = try context.reading { () throws(FileError) in try opened(files) }
+        let buffer = ByteStorage(capacity: min(size - start, Self.checksumBufferBytes))
+        var scanner = BatchScanner(file: file, from: start, to: size)
+        var unmatched = [entries.first, entries.last].compactMap { $0 }
+        var latest = TimeMark(timestamp: .none, offset: baseOffset)
+        var next = baseOffset
+        while next < end, case .batch(let header) = try check(&scanner, file, buffer, context) {
+            guard header.baseOffset == next || (scanner.position == start && start > 0) else {
+                return false
+            }
+            // Otherwise an index lacks the entry for this batch.
+            guard scanner.position - Int(entries.last?.position ?? 0) <= indexInterval,
+                header.maxTimestamp <= entries.time?.timestamp ?? .none
+            else { return false }
+            unmatched.removeAll {
+                Int($0.position) == scanner.position
+                    && $0.relativeOffset == relative(header.lastOffset)
+            }
+            if header.maxTimestamp > latest.timestamp {
+                latest = TimeMark(timestamp: header.maxTimestamp, offset: header.lastOffset)
+            }
+            next = header.nextOffset
+            scanner.pass(header)
+        }
+        guard next == end, scanner.position == size, unmatched.isEmpty,
+            latest.timestamp == entries.time?.timestamp ?? .none,
+            relative(latest.offset) == entries.time?.relativeOffset ?? 0
+        else { return false }
+        resetMarks(latest: latest, bytesSinceIndexEntry: size - Int(entries.last?.position ?? 0))
+        return true
     }
 
     /// Whether the file ends before the batch at `position` does.

@@ -122,6 +122,7 @@ extension BackgroundLane {
         case .cleaning: "cleaning"
         case .lookup: "lookup"
         case .probing: "probing"
+        case .syncing: "syncing"
         }
     }
 }

@@ -85,6 +85,8 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case lookup
     /// Checks that disks respond. A disk that hangs may block every thread of the other lanes.
     case probing
+    /// Syncs of one round that run side by side. Nobody waits for one to begin.
+    case syncing
 
     /// Threads that the lane may have. A job that finds them all at work waits.
     public var threadCount: Int {
@@ -102,6 +104,7 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         case .lookup: 4
         // One for each log directory that hangs.
         case .probing: 64
+        case .syncing: 7
         }
     }
 

@@ -30,9 +30,11 @@ package final class SimulatedDisk: FileSystem {
 
     private let core: Mutex<Core>
     private let willCall: (@Sendable () -> Void)?
+    private let hasVolume: Bool
 
     /// - Parameters:
     ///   - seed: of the faults that come by chance.
+    ///   - hasVolume: it can be synced as a whole, as by `syncfs`.
     ///   - clock: gives files their time, and is moved on by what calls cost.
     ///   - trace: gets a line for each change.
     ///   - observe: called before each change, with what a cut there would leave behind. It must
@@ -40,10 +42,12 @@ package final class SimulatedDisk: FileSystem {
     ///   - willCall: called before each call, outside the disk's lock. It may let other threads run.
     package init(
         _ state: DiskState = DiskState(), seed: UInt64 = 1, defects: DiskDefects = [],
+        hasVolume: Bool = false,
         clock: SimulatedClock? = nil, costs: WorkCosts = .none, trace: (any LogSink)? = nil,
         observe: (@Sendable (DiskState) -> Void)? = nil, willCall: (@Sendable () -> Void)? = nil
     ) {
         self.willCall = willCall
+        self.hasVolume = hasVolume
         core = Mutex(
             Core(
                 state: state, random: SeededRandom(seed: seed), defects: defects, clock: clock,
@@ -292,6 +296,10 @@ package final class SimulatedDisk: FileSystem {
             if core.defects.contains(.directorySyncIsIgnored) { return }
             core.state.synchronize(directory: id)
         }
+    }
+
+    package func volume(_ path: String) -> (any Volume)? {
+        hasVolume ? SimulatedVolume(path: path, disk: self) : nil
     }
 
     package func lock(_ path: String) throws(FileError) -> (any FileLock)? {

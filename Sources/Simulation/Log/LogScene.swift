@@ -34,6 +34,7 @@ package final class LogScene {
     private var makers: [TopicPartition: BatchMaker] = [:]
     private let seed: UInt64
     private let defects: DiskDefects
+    private let hasVolume: Bool
     private let trace: (any LogSink)?
     private var lives: UInt64 = 0
     private var starts: UInt64 = 0
@@ -45,11 +46,12 @@ package final class LogScene {
     package init(
         _ disk: DiskState = DiskState(), ledger: DirectoryLedger = DirectoryLedger(),
         configuration: LogConfiguration, seed: UInt64 = 1, defects: DiskDefects = [],
-        trace: (any LogSink)? = nil
+        hasVolume: Bool = false, trace: (any LogSink)? = nil
     ) {
         self.configuration = configuration
         self.seed = seed
         self.defects = defects
+        self.hasVolume = hasVolume
         self.trace = trace
         self.disk = SimulatedDisk()
         recorder.update { $0 = ledger }
@@ -92,7 +94,8 @@ package final class LogScene {
         directory = nil
         lives += 1
         disk = SimulatedDisk(
-            state, seed: seed &+ lives, defects: defects, clock: clock, trace: trace,
+            state, seed: seed &+ lives, defects: defects, hasVolume: hasVolume, clock: clock,
+            trace: trace,
             observe: { [recorder] in recorder.note($0) })
     }
 

@@ -10,8 +10,8 @@ internal import LogCore
 /// a write or a sync fails and it has to start over, or it stops cleanly. After each end comes a
 /// start with all its checks.
 ///
-/// Half of the seeds have transactions; half have compacted logs, some of these with retention. No
-/// bit flips by itself.
+/// Half of the seeds have transactions; half have compacted logs, some of these with retention. A
+/// quarter have a disk that can be synced as a whole. No bit flips by itself.
 package struct LogSeed {
     package let seed: UInt64
     private var random: SeededRandom
@@ -38,10 +38,13 @@ package struct LogSeed {
         isTransactional = random.chance(2)
         configuration.cleanup = [.delete, .delete, .compact, [.compact, .delete]][random.below(4)]
         configuration.deleteRetentionMilliseconds = [0, 500, 50_000][random.below(3)]
+        let hasVolume = seed % 4 == 3 && defects.isEmpty
         scene = LogScene(
-            configuration: configuration, seed: seed, defects: defects, trace: trace)
+            configuration: configuration, seed: seed, defects: defects, hasVolume: hasVolume,
+            trace: trace)
         partitions =
-            random.chance(3) ? [LogSchedule.log, LogSchedule.other] : [LogSchedule.log]
+            random.chance(3) || hasVolume
+            ? [LogSchedule.log, LogSchedule.other] : [LogSchedule.log]
     }
 
     package mutating func run() throws(Violation) {
