@@ -32,6 +32,8 @@ extension SocketConnection {
 
     func whenEnding(_ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void) {
         home.requireCurrent()
+        // The end came while the request was in the background.
+        if case .longPoll = wait, !isOpen { home.execute(body) }
         replies.setEnding(of: slot, wait, body)
         noteMemory()
     }

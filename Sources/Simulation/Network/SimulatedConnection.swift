@@ -251,6 +251,8 @@ extension SimulatedConnection {
     package func whenEnding(
         _ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void
     ) {
+        // The end came while the request was in the background.
+        if case .longPoll = wait, !isOpen { home.execute(body) }
         replies.setEnding(of: slot, wait, body)
     }
 
