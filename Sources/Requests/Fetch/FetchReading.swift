@@ -32,10 +32,21 @@ struct FetchReading: Sendable {
 
     /// - Parameter isNews: false where the same fetch is read again.
     func read(isNews: Bool = false) -> FetchOutcome {
-        let cluster = view.now
         var outcome = FetchOutcome(capacity: plan.targets.count, isForFollower: follower != nil)
-        var room = maxBytes
-        for target in plan.targets {
+        _ = read(into: &outcome, isNews: isNews) { false }
+        return outcome
+    }
+
+    /// Reads the targets that `outcome` does not have yet. Returns false if it has stopped before the last.
+    ///
+    /// - Parameter mustStop: asked between two targets.
+    func read(into outcome: inout FetchOutcome, isNews: Bool, mustStop: () -> Bool) -> Bool {
+        let cluster = view.now
+        let first = outcome.targets.count
+        for index in first..<plan.targets.count {
+            if index > first, mustStop() { return false }
+            let target = plan.targets[index]
+            let room = max(maxBytes - outcome.byteCount - outcome.checkingCount, 0)
             var source: Partition?
             do throws(Refusal) {
                 let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
@@ -48,8 +59,8 @@ struct FetchReading: Sendable {
                     minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
                 read.preferred = nearer
                 // What is being checked takes room too, so that no more is checked than will be sent.
-                room = max(room - read.slice.count - checkingCount, 0)
-                if checkingCount > 0 { outcome.isChecking = true }
+                outcome.checkingCount += checkingCount
+                if checkingCount > 0 { outcome.checking.append(index) }
                 outcome.add(target, of: partition, read)
             } catch {
                 if error.code == .offsetOutOfRange, let source {
@@ -60,9 +71,9 @@ struct FetchReading: Sendable {
         }
         outcome.isEnough =
             outcome.hasError || outcome.byteCount >= minBytes || outcome.isCutShort
-            || !outcome.sources.contains { $0 != nil }
+            || plan.targets.count >= plan.partitionCount && !outcome.sources.contains { $0 != nil }
         if outcome.isChecking { outcome.isEnough = false }
-        return outcome
+        return true
     }
 
     private var reader: SentPlaces.Reader {
@@ -99,13 +110,17 @@ struct FetchReading: Sendable {
         return try cluster.partition(topic, target.partition)
     }
 
-    /// The replica in a consumer's rack, where this one is in another and consumers are to read near by.
+    /// Whether a consumer is in another rack than this broker, and consumers are to read near by.
+    func mayRedirect(in cluster: ClusterView) -> Bool {
+        !rack.isEmpty && follower == nil && version >= 11
+            && cluster.settings.replicas.selectsByRack && cluster.settings.rack?.exact != rack.exact
+    }
+
+    /// The replica in a consumer's rack, if it is to read there.
     private func nearerReplica(
         of partition: Partition, _ target: FetchTarget, in cluster: ClusterView
     ) -> BrokerID? {
-        guard !rack.isEmpty, follower == nil, version >= 11, partition.isLeading,
-            cluster.settings.replicas.selectsByRack, cluster.settings.rack?.exact != rack.exact
-        else { return nil }
+        guard mayRedirect(in: cluster), partition.isLeading else { return nil }
         return partition.followers(having: target.fetchOffset).first { id in
             guard let broker = cluster.image.broker(id) else { return false }
             return broker.isActive && broker.rack?.exact == rack.exact
@@ -141,8 +156,11 @@ struct FetchOutcome {
     private(set) var hasError = false
     /// Records end where a segment or a limit does, and more are there: waiting brings no more.
     private(set) var isCutShort = false
-    /// Records are withheld until they have been checked, which wakes the partition's waiters.
-    var isChecking = false
+    /// The targets whose records are withheld until they have been checked, which wakes their waiters.
+    var checking: [Int] = []
+    /// The bytes that are withheld.
+    var checkingCount = 0
+    var isChecking: Bool { checkingCount > 0 }
     var isEnough = false
     var targets: [FetchTarget] = []
     /// What is answered for each of `targets`.

@@ -2,6 +2,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
+internal import LogCore
 
 /// One partition of a fetch: what the client asked of it, and what was sent of it last.
 package struct FetchTarget: Sendable {
@@ -53,161 +54,24 @@ struct FetchPlan: Sendable {
     var session: Int32
     /// True: only partitions with news go into the answer.
     var isIncremental: Bool
+    /// Without the quiet partitions of the session.
     var targets: [FetchTarget]
-}
-
-/// Fetch sessions (KIP-227): a client that reads many partitions names only those that changed.
-///
-/// A state machine. Inputs: the session part of each fetch request and the time; the outcome of
-/// each answered fetch. Outputs: a plan, or the refusal that makes the client start over.
-///
-/// A session's states: *absent*; *open* with the epoch the next request must carry. `begin` with
-/// epoch 0 opens, with the expected epoch advances, with -1 closes; anything else is refused and
-/// changes nothing. The table holds at most `limit` sessions; at the bound the one unused longest
-/// gives way if it has been idle for `evictionMilliseconds`, else the newcomer is served without a
-/// session. So is who names more partitions than a session, or all together, may remember; a session
-/// that grows beyond that is closed.
-struct FetchSessionTable: Sendable {
-    fileprivate struct Session {
-        var nextEpoch: Int32
-        var lastUsed: MonotonicTime
-        var targets: [FetchTarget]
-    }
-
-    private let limit: Int
-    private let evictionMilliseconds: Int64
-    private let bounds: TargetBounds
-    private var sessions: [Int32: Session] = [:]
-    /// Of all sessions.
-    private(set) var targetCount = 0
-
-    /// How many partitions may be remembered, known to the cluster or not; about 100 bytes each.
-    struct TargetBounds {
-        var ofSession = 100_000
-        var ofAll = 500_000
-    }
-
-    init(
-        limit: Int, evictionMilliseconds: Int64 = 120_000, bounds: TargetBounds = TargetBounds()
-    ) {
-        self.limit = limit
-        self.evictionMilliseconds = evictionMilliseconds
-        self.bounds = bounds
-    }
-
-    var count: Int { sessions.count }
-
-    /// - Parameters:
-    ///   - newID: what a new session would be called; drawn by the caller, positive.
-    ///   - changed: partitions the request names, each once.
-    ///   - forgotten: those to drop (topic, partition filled in).
-    mutating func begin(
-        session id: Int32, epoch: Int32, changed: [FetchTarget], forgotten: [FetchTarget],
-        newID: Int32, now: MonotonicTime
-    ) throws(Refusal) -> FetchPlan {
-        switch epoch {
-        case -1:
-            set(nil, at: id)
-            return FetchPlan(session: 0, isIncremental: false, targets: changed)
-        case 0:
-            set(nil, at: id)
-            guard !changed.isEmpty, sessions[newID] == nil, makeRoom(now: now),
-                hasRoom(changed.count, insteadOf: 0)
-            else { return FetchPlan(session: 0, isIncremental: false, targets: changed) }
-            set(Session(nextEpoch: 1, lastUsed: now, targets: changed), at: newID)
-            return FetchPlan(session: newID, isIncremental: false, targets: changed)
-        default:
-            guard var session = sessions[id] else {
-                throw Refusal(.fetchSessionIdNotFound, "no fetch session \(id)")
-            }
-            guard session.nextEpoch == epoch else {
-                throw Refusal(
-                    .invalidFetchSessionEpoch,
-                    "fetch session \(id): epoch \(session.nextEpoch) expected, \(epoch) found")
-            }
-            session.nextEpoch = epoch == Int32.max ? 1 : epoch + 1
-            session.lastUsed = now
-            let countBefore = session.targets.count
-            session.update(changed: changed, forgotten: forgotten)
-            guard hasRoom(session.targets.count, insteadOf: countBefore) else {
-                set(nil, at: id)
-                // The client begins anew with all its partitions, and is served without a session.
-                throw Refusal(
-                    .fetchSessionIdNotFound,
-                    "fetch session \(id) is closed: it grew to \(session.targets.count) partitions")
-            }
-            set(session, at: id)
-            return FetchPlan(session: id, isIncremental: true, targets: session.targets)
-        }
-    }
-
-    /// Remembers what was sent of each partition, and moves those with data to the end, so that
-    /// under a byte limit every partition gets its turn.
-    mutating func finish(session id: Int32, sent: [FetchTarget], hadData: [Bool]) {
-        guard id != 0, var session = sessions[id] else { return }
-        var quiet: [FetchTarget] = []
-        var busy: [FetchTarget] = []
-        quiet.reserveCapacity(sent.count)
-        for (target, hasData) in zip(sent, hadData) {
-            if hasData { busy.append(target) } else { quiet.append(target) }
-        }
-        session.targets = quiet + busy
-        set(session, at: id)
-    }
-
-    private mutating func set(_ session: Session?, at id: Int32) {
-        targetCount += session?.targets.count ?? 0
-        targetCount -= sessions[id]?.targets.count ?? 0
-        sessions[id] = session
-    }
-
-    /// Whether a session may have `count` targets that had `before` until now.
-    private func hasRoom(_ count: Int, insteadOf before: Int) -> Bool {
-        if count <= before { return true }
-        return count <= bounds.ofSession && targetCount - before + count <= bounds.ofAll
-    }
-
-    private mutating func makeRoom(now: MonotonicTime) -> Bool {
-        if sessions.count < limit { return true }
-        // Ties go to the lower id, so that the choice does not hang on the table's order.
-        let oldest = sessions.min { ($0.value.lastUsed, $0.key) < ($1.value.lastUsed, $1.key) }
-        guard let oldest, now.milliseconds(since: oldest.value.lastUsed) >= evictionMilliseconds
-        else { return false }
-        set(nil, at: oldest.key)
-        return true
-    }
-}
-
-extension FetchSessionTable.Session {
-    /// One pass over the targets, however much changes: a request may name a great many.
-    fileprivate mutating func update(changed: [FetchTarget], forgotten: [FetchTarget]) {
-        if changed.isEmpty, forgotten.isEmpty { return }
-        let gone = Set(forgotten.map(\.identity))
-        var changes: [FetchTarget.Identity: FetchTarget] = [:]
-        for change in changed { changes[change.identity] = change }
-        var kept: [FetchTarget] = []
-        kept.reserveCapacity(targets.count)
-        for target in targets {
-            let change = changes.removeValue(forKey: target.identity)
-            if var change {
-                change.sentHighWatermark = target.sentHighWatermark
-                change.sentLogStart = target.sentLogStart
-                kept.append(change)
-            } else if !gone.contains(target.identity) {
-                kept.append(target)
-            }
-        }
-        // What is left is new; in the order of the request.
-        for change in changed where changes.removeValue(forKey: change.identity) != nil {
-            kept.append(change)
-        }
-        targets = kept
-    }
+    /// What the session's next request has to carry. It tells this request from newer ones.
+    var nextEpoch: Int32 = 0
+    /// The session has partitions beside `targets`.
+    var hasQuiet = false
+    /// Of the session, the quiet ones included.
+    var partitionCount = 0
 }
 
 /// The broker's fetch sessions, which its loops share under one short lock. Followers have others
 /// (`FollowerSession`).
 final class FetchSessions: Sendable {
+    /// The place at which a session wakes the fetch that waits in it.
+    static let place = -1
+    /// A fetch counts in the meters of quiet partitions at most this much later.
+    private static let countingMilliseconds: Int64 = 1000
+
     private let table: Guarded<FetchSessionTable>
     /// Called where records may be damaged.
     let suspect: @Sendable (Partition, Offset) -> Void
@@ -215,6 +79,17 @@ final class FetchSessions: Sendable {
     init(limit: Int, suspect: @escaping @Sendable (Partition, Offset) -> Void) {
         table = Guarded(FetchSessionTable(limit: limit))
         self.suspect = suspect
+    }
+
+    /// Changes the table under its lock, and carries out the effects without it.
+    private func change<Value: Sendable>(_ body: (inout FetchSessionTable) -> Value) -> Value {
+        let (value, effects) = table.withLock { table -> (Value, FetchSessionTable.Effects) in
+            let value = body(&table)
+            return (value, exchange(&table.effects, with: FetchSessionTable.Effects()))
+        }
+        for waiter in effects.woken { waiter.wake(at: Self.place) }
+        for entry in effects.released { entry.partition.unpark(entry.watch) }
+        return value
     }
 
     func begin(_ request: FetchRequest, world: World) throws(Refusal) -> FetchPlan {
@@ -225,7 +100,7 @@ final class FetchSessions: Sendable {
         }
         let newID = FetchPlan.newSession(world.random)
         let now = world.clock.monotonic()
-        let result = table.withLock { table -> Result<FetchPlan, Refusal> in
+        let result = change { table -> Result<FetchPlan, Refusal> in
             Result { () throws(Refusal) in
                 try table.begin(
                     session: request.sessionId, epoch: request.sessionEpoch, changed: changed,
@@ -235,16 +110,69 @@ final class FetchSessions: Sendable {
         return try result.get()
     }
 
+    /// As `FetchSessionTable.openWoken`.
+    func openWoken(for plan: FetchPlan, waiter: any PartitionWaiter) -> [QuietPartition]? {
+        table.withLock { $0.openWoken(for: plan, waiter: waiter) }
+    }
+
+    /// For a request that will not be answered.
+    func abandon(_ plan: FetchPlan) { table.withLock { $0.abandon(plan) } }
+
     /// Makes the response, and has the session remember what was sent in it.
     func conclude(
-        _ plan: FetchPlan, _ outcome: inout FetchOutcome, for client: any Connection
+        _ reading: FetchReading, _ outcome: inout FetchOutcome, for client: any Connection
     ) -> FetchResponse {
-        let response = outcome.response(to: plan, for: client, suspect: suspect)
-        if plan.session != 0 {
-            let sent = outcome.targets
-            let hadData = sent.indices.map { outcome.byteCount(at: $0) > 0 }
-            table.withLock { $0.finish(session: plan.session, sent: sent, hadData: hadData) }
-        }
+        let response = outcome.response(to: reading.plan, for: client, suspect: suspect)
+        if reading.plan.session != 0 { remember(outcome, of: reading, on: client.loop) }
         return response
+    }
+
+    private func remember(_ outcome: FetchOutcome, of reading: FetchReading, on loop: any EventLoop)
+    {
+        let (plan, sent) = (reading.plan, outcome.targets)
+        let hadData = sent.indices.map { outcome.byteCount(at: $0) > 0 }
+        let watched = watchIdle(in: outcome, of: reading)
+        guard change({ $0.finish(plan, sent: sent, hadData: hadData, watched: watched) })
+        else { return }
+        let id = plan.session
+        loop.enter { [self] in
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.countingMilliseconds)) {
+                [self] in table.withLock { $0.countFetches(of: id) }
+            }
+        }
+    }
+
+    /// Parks a watch with each partition that has nothing to tell until it wakes its waiters. These are not:
+    ///
+    /// - a follower's partitions, because each of its fetches reports progress.
+    /// - those that the consumer may be sent elsewhere for, as soon as a replica in its rack catches up.
+    /// - those that this broker follows, because their log start offset moves without a wake-up.
+    private func watchIdle(
+        in outcome: FetchOutcome, of reading: FetchReading
+    ) -> [Int: QuietPartition] {
+        if reading.follower != nil || reading.mayRedirect(in: reading.view.now) { return [:] }
+        var watched: [Int: QuietPartition] = [:]
+        for (index, target) in outcome.targets.enumerated() {
+            guard outcome.data[index].errorCode == 0,
+                target.fetchOffset == target.sentHighWatermark,
+                outcome.byteCount(at: index) == 0, let partition = outcome.sources[index]
+            else { continue }
+            guard partition.isLeading else { continue }
+            // Weak, or the sessions and their partitions would keep each other alive after the broker.
+            let watch = QuietWatch(session: reading.plan.session, target.identity) {
+                [weak self] watch in self?.change { $0.wake(watch) }
+            }
+            partition.park(watch)
+            // A change between the reading and the parking woke nobody.
+            let now = try? reading.read(target, of: partition, room: 0, minOneBatch: false)
+            if let now, now.highWatermark == target.sentHighWatermark,
+                now.slice.logStartOffset == target.sentLogStart, partition.isLeading
+            {
+                watched[index] = QuietPartition(target, of: partition, watch: watch)
+            } else {
+                partition.unpark(watch)
+            }
+        }
+        return watched
     }
 }

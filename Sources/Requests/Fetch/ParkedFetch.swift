@@ -12,7 +12,10 @@ internal import LogCore
 /// steps but `wake` run on the connection's loop, so only `woken` is shared.
 ///
 /// A fetch whose records are being checked (`ReadChecks`) waits for that as for a disk, also past its deadline
-/// and while the broker stops.
+/// and while the broker stops. It reads again when the last of its checks has ended.
+///
+/// It is not parked with the quiet partitions of its session. The session wakes it when one of them changes,
+/// and from then on it reads that one too.
 ///
 /// An append costs a look at its own partition. All that the fetch names are read again only when
 /// there may be enough. A fetch that has records and keeps waiting for more looks less and less often, down
@@ -29,6 +32,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     }
 
     private final class State {
+        var reading: FetchReading
         var sources: [Source]
         /// Of all sources.
         var byteCount: Int
@@ -36,11 +40,16 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         var isDone = false
         /// The last reading withheld records for a check.
         var isChecking: Bool
+        /// The targets of those records, until their partitions wake the fetch.
+        var checking: Set<Int> = []
+        /// Its session is closed or has a newer request, so it would miss changes.
+        var isSuperseded = false
         var isOverdue = false
         /// How often it was woken although it had records already.
         var wakeCount: Int64 = 0
 
-        init(_ sources: [Source], byteCount: Int, isChecking: Bool) {
+        init(_ reading: FetchReading, _ sources: [Source], byteCount: Int, isChecking: Bool) {
+            self.reading = reading
             (self.sources, self.byteCount, self.isChecking) = (sources, byteCount, isChecking)
         }
     }
@@ -49,7 +58,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private static let overtimeMilliseconds: Int64 = 2000
 
     private let call: Call<FetchResponse>
-    private let reading: FetchReading
+    private var reading: FetchReading { state.reading }
     private let sessions: FetchSessions
     private let longPolls: LongPolls
     private var loop: any EventLoop { call.connection.loop }
@@ -65,7 +74,6 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         sessions: FetchSessions, longPolls: LongPolls
     ) {
         self.call = call
-        self.reading = reading
         self.sessions = sessions
         self.longPolls = longPolls
         let sources = outcome.sources.enumerated().compactMap { target, partition in
@@ -76,7 +84,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             }
         }
         bound = LoopBound(
-            State(sources, byteCount: outcome.byteCount, isChecking: outcome.isChecking),
+            State(reading, sources, byteCount: outcome.byteCount, isChecking: outcome.isChecking),
             on: call.connection.loop)
     }
 
@@ -91,7 +99,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         }
         call.connection.whenEnding(call.slot, .longPoll) { [self] in passDeadline() }
         // An append between the first reading and the parking woke nobody.
-        check(state.sources.indices)
+        check(Array(state.sources.indices), opening: true)
     }
 
     /// The time is up, or the client or the broker is leaving. Only a check is still waited for.
@@ -125,18 +133,46 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             defer { places = [] }
             return places
         }
-        check(places.sorted())
+        var sorted = places.sorted()
+        let isFromSession = sorted.first == FetchSessions.place
+        if isFromSession { sorted.removeFirst() }
+        check(sorted, opening: isFromSession)
     }
 
-    private func check(_ places: some Collection<Int>) {
+    /// - Parameter opening: quiet partitions of the session may have changed too.
+    private func check(_ changed: [Int], opening: Bool) {
         if state.isDone { return }
-        if longPolls.haveEnded || state.isChecking || mayHaveEnough(at: places) {
+        var places = changed
+        if opening { places += openWoken() }
+        if state.isChecking {
+            for place in places { state.checking.remove(state.sources[place].target) }
+            if state.checking.isEmpty { finish(isLast: false) }
+        } else if longPolls.haveEnded || state.isSuperseded || mayHaveEnough(at: places) {
             finish(isLast: false)
         }
     }
 
+    /// Adds the session's partitions that are no longer quiet. Returns their places among `sources`.
+    private func openWoken() -> Range<Int> {
+        let first = state.sources.count
+        guard state.reading.plan.hasQuiet else { return first..<first }
+        let opened = sessions.openWoken(for: state.reading.plan, waiter: self)
+        if opened == nil { state.isSuperseded = true }
+        for entry in opened ?? [] {
+            entry.partition.park(self, at: state.sources.count)
+            state.sources.append(
+                Source(
+                    partition: entry.partition, target: state.reading.plan.targets.count,
+                    wasLeading: true, byteCount: 0))
+            state.reading.plan.targets.append(entry.target)
+        }
+        return first..<state.sources.count
+    }
+
     /// Whether reading everything again is worth it, after something changed at `places`.
     private func mayHaveEnough(at places: some Collection<Int>) -> Bool {
+        if places.isEmpty { return false }
+        let reading = state.reading
         if places.count == reading.plan.targets.count { return true }
         for place in places {
             let source = state.sources[place]
@@ -162,14 +198,17 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private func finish(isLast: Bool) {
         if state.isDone { return }
         if !call.connection.isClosed {
+            _ = openWoken()
+            let reading = state.reading
             var outcome = reading.read()
-            let isOverdue = state.isOverdue || longPolls.haveEnded
+            let isOverdue = state.isOverdue || state.isSuperseded || longPolls.haveEnded
             guard outcome.isEnough || isLast || isOverdue && !outcome.isChecking else {
                 return note(outcome)
             }
             call.answer(
-                sessions.conclude(reading.plan, &outcome, for: call.connection),
-                knowing: reading.view)
+                sessions.conclude(reading, &outcome, for: call.connection), knowing: reading.view)
+        } else if reading.plan.hasQuiet {
+            sessions.abandon(reading.plan)
         }
         state.isDone = true
         for source in state.sources { source.partition.unpark(self) }
@@ -179,8 +218,11 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private func note(_ outcome: FetchOutcome) {
         state.byteCount = outcome.byteCount
         state.isChecking = outcome.isChecking
+        let checking = Set(outcome.checking)
+        state.checking = []
         for place in state.sources.indices {
             let target = state.sources[place].target
+            if checking.contains(target) { state.checking.insert(target) }
             state.sources[place].byteCount = outcome.byteCount(at: target)
         }
     }

@@ -24,6 +24,8 @@ package import ApusWireProtocol
 ///   their log is another one (KIP-101, KIP-595).
 /// - Reading from the closest replica (KIP-392), from 11 on: followers answer consumers, up to the high
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
+/// - A consumer's fetch whose partitions take long to read, as when their indexes are not cached, leaves the
+///   event loop for the rest of them.
 /// - A consumer that is over its quota is answered at once, without records.
 /// - Records that come from the disk are checked before they are sent, and so are those that a reader was
 ///   last sent when it goes back or out of range (`ReadChecks`). Damaged records are never sent.
@@ -32,6 +34,7 @@ struct FetchHandler: RequestHandler {
     static let endsWithConnection = true
     /// A follower's first request names all that it follows, and must not wait for what clients ask.
     static let elementsOnLoop = 20_000
+    private static let millisecondsOnLoop: Int64 = 2
 
     let view: CurrentView
     let sessions: FetchSessions
@@ -75,16 +78,41 @@ struct FetchHandler: RequestHandler {
             isolation: Isolation(level: request.isolationLevel), follower: request.follower,
             connection: call.connection.id, checks: checks, rack: request.rackId,
             isThrottled: allowance == 0)
-        var outcome = reading.read(isNews: true)
-        if outcome.isEnough || request.maxWaitMs <= 0 && !outcome.isChecking {
+        var outcome = FetchOutcome(
+            capacity: plan.targets.count, isForFollower: reading.follower != nil)
+        let maxWait = request.maxWaitMs
+        let mayLeave =
+            plan.targets.count > 1 && reading.follower == nil && call.connection.loop.isCurrent
+        let end =
+            mayLeave ? world.clock.monotonic().adding(milliseconds: Self.millisecondsOnLoop) : nil
+        let isWhole = reading.read(into: &outcome, isNews: true) {
+            end.map { $0 < world.clock.monotonic() } ?? false
+        }
+        if isWhole { return answerOrPark(call, reading, &outcome, maxWait: maxWait) }
+        let readRest: @Sendable (FetchReading, FetchOutcome) -> Void = { [self] reading, begun in
+            var outcome = begun
+            _ = reading.read(into: &outcome, isNews: true) { false }
+            answerOrPark(call, reading, &outcome, maxWait: maxWait)
+        }
+        let isTaken = call.connection.carryOut(
+            call.slot, with: (reading, outcome), in: world.background, .requests
+        ) { begun, _ in readRest(begun.0, begun.1) }
+        if !isTaken { readRest(reading, outcome) }
+    }
+
+    private func answerOrPark(
+        _ call: Call<FetchResponse>, _ reading: FetchReading, _ outcome: inout FetchOutcome,
+        maxWait: Int32
+    ) {
+        if outcome.isEnough || maxWait <= 0 && !outcome.isChecking {
             return call.answer(
-                sessions.conclude(plan, &outcome, for: call.connection), knowing: view)
+                sessions.conclude(reading, &outcome, for: call.connection), knowing: view)
         }
         let parked = ParkedFetch(
             call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
         let loop = call.connection.loop
         loop.enter {
-            parked.park(until: loop.now.adding(milliseconds: Int64(max(request.maxWaitMs, 0))))
+            parked.park(until: loop.now.adding(milliseconds: Int64(max(maxWait, 0))))
         }
     }
 }

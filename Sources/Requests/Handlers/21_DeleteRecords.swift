@@ -44,6 +44,8 @@ struct DeleteRecordsHandler: RequestHandler {
                         throw Refusal(.offsetOutOfRange, "cannot delete up to \(asked.offset)")
                     }
                     let (start, epoch) = try partition.deleteRecords(before: Offset(asked.offset))
+                    // Consumers' sessions do not read a quiet partition until it wakes them.
+                    partition.wakeAll()
                     part.lowWatermark = start.rawValue
                     waits.append(
                         Wait(

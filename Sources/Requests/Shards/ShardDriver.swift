@@ -158,6 +158,7 @@ extension ShardDriver where Shard: ~Copyable {
             do {
                 try flushed.get()
                 _ = try partition.deleteRecords(before: offset)
+                partition.wakeAll()
             } catch {
                 world.log(.warn, "cannot delete old records of \(partition.id): \(error)")
             }
