@@ -194,6 +194,21 @@ struct QuotaTests {
         #expect(answers == [nil, 5000, 1000, nil])
     }
 
+    @Test("a bookmark never leads to another client's bucket")
+    mutating func bookmarks() throws {
+        alter([entry("client-id", 1000)])
+        let quota = try #require(quotas.quota(.producerByteRate, user: "a", clientID: "mine"))
+        let bookmark = QuotaLedger.Bookmark()
+        var delays = [ledger.charge(1750, to: quota, bookmark, at: time(0))]
+        delays.append(ledger.charge(1000, to: quota, bookmark, at: time(0)))
+        // The bucket is evicted, and one with a long debt takes its place.
+        delays.append(charge(100_750, client: "other", at: 100_000))
+        #expect(ledger.count == 1)
+        delays.append(ledger.charge(1750, to: quota, bookmark, at: time(100_000)))
+        delays.append(charge(0, client: "mine", at: 100_000))
+        #expect(delays == [1000, 2000, 100_000, 1000, 1000])
+    }
+
     @Test("invented client ids neither grow the ledger nor clear a debt, and are evicted when idle")
     mutating func inventedIDs() {
         alter([entry("client-id", 1000), entry("client-id=known", 1000)])

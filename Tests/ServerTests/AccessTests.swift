@@ -23,6 +23,57 @@ import Testing
         #expect(try bob.produce("orders", batch(["x"])).errorCode == notAllowed)
     }
 
+    @Test(
+        "a connection that has written loses the permission at once, and the denial is logged",
+        arguments: [Int16(9), 13])
+    func revocation(version: Int16) throws {
+        try fixture.admin.createTopic("other")
+        var all = MetadataRequest()
+        all.topics = nil
+        let topics = try fixture.admin.call(all).topics
+        /// In the order of the names.
+        func codes(_ names: String...) throws -> [Int16?] {
+            var request = produceRequest("", .empty)
+            request.topicData = try names.map { name in
+                var data = produceRequest(name, try batch([name])).topicData[0]
+                data.topicId = try #require(topics.first { $0.name == name }).topicId
+                return data
+            }
+            let answers = try alice.call(request, version: version).responses
+            return request.topicData.map { data in
+                answers.first { $0.name == data.name || $0.topicId == data.topicId }?
+                    .partitionResponses.first?.errorCode
+            }
+        }
+        try fixture.allow("alice", .write, "orders")
+        #expect(try codes("orders") + codes("orders") == [0, 0])
+        #expect(try codes("other", "orders") + codes("other") == [notAllowed, 0, notAllowed])
+
+        var filter = DeleteAclsRequest.DeleteAclsFilter()
+        (filter.resourceTypeFilter, filter.resourceNameFilter) = (2, "orders")
+        (filter.principalFilter, filter.hostFilter) = (nil, nil)
+        (filter.patternTypeFilter, filter.operation, filter.permissionType) = (1, 1, 1)
+        var deletion = DeleteAclsRequest()
+        deletion.filters = [filter]
+        #expect(try fixture.admin.call(deletion).filterResults.first?.matchingAcls.count == 1)
+        #expect(try codes("orders") + codes("orders") == [notAllowed, notAllowed])
+        #expect(fixture.broker.log.all.count { $0.contains("lacks Write on Topic 'orders'") } == 2)
+        #expect(try fixture.admin.values("orders", from: 0) == ["orders", "orders", "orders"])
+    }
+
+    @Test("the permission for a topic is none for a transactional id")
+    func transactionalID() throws {
+        try fixture.allow("alice", .write, "orders")
+        try fixture.allow("alice", .write, type: 5, "hers")
+        let codes = try [nil, "his", "hers", "his"].map { (id: String?) in
+            var request = produceRequest("orders", try batch(["x"]))
+            request.transactionalId = id
+            return try alice.call(request, version: 9).responses[0].partitionResponses[0].errorCode
+        }
+        let denied = ErrorCode.transactionalIdAuthorizationFailed.rawValue
+        #expect(codes == [0, denied, 0, denied])
+    }
+
     @Test("a rule for names that begin alike, and a denial that counts over it")
     func prefixAndDenial() throws {
         try fixture.admin.createTopic("orders.secret")

@@ -41,6 +41,28 @@ import Testing
         #expect(clock.monotonic().milliseconds(since: began) >= delay)
     }
 
+    @Test(
+        "a connection that has produced is held to a quota that changes, and to that of its client id"
+    )
+    func changes() throws {
+        try set("producer_byte_rate", 1e9)
+        let alice = try alice()
+        func delay(_ client: TestClient) throws -> Int32 {
+            try client.call(produceRequest("t", batch([large])), version: 9).throttleTimeMs
+        }
+        #expect(try [delay(alice), delay(alice)] == [0, 0])
+        try set("producer_byte_rate", 1000)
+        #expect(try delay(alice) > 30_000)
+
+        try set("producer_byte_rate", 1000, for: "client-id", "slow")
+        #expect(try delay(fixture.admin) == 0)
+        let request = try produceRequest("t", batch([large]))
+        let frame = try #require(request.frame(version: 9, correlationID: 7, clientID: "slow"))
+        for case .bytes(let bytes) in frame { try fixture.admin.send(raw: bytes) }
+        let answer = try fixture.admin.receive(ProduceRequest.self, version: 9, correlation: 7)
+        #expect(answer.throttleTimeMs > 30_000)
+    }
+
     @Test("new connections do not let a producer go on without end")
     func reconnecting() throws {
         try set("producer_byte_rate", 100)

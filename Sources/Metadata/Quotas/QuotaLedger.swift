@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import Synchronization
 
 /// What clients have used of their quotas on this node, and how long they must wait for it.
 ///
@@ -19,8 +20,20 @@ package struct QuotaLedger: Sendable {
         }
     }
 
+    /// Where a quota's bucket was at the last charge. It spares the next charge the search, unless the bucket
+    /// has moved or gone. Whatever keeps two threads from using the ledger at once does so for this, too.
+    package struct Bookmark: ~Copyable, Sendable {
+        fileprivate let position = Atomic<Int>(0)
+        /// No bucket has 0.
+        fileprivate let serial = Atomic<UInt64>(0)
+
+        package init() {}
+    }
+
     private struct Bucket {
         let account: Account
+        /// No two buckets of a ledger ever have the same.
+        let serial: UInt64
         /// Tokens a second, as of the last charge.
         var rate: Double
         /// Tokens that were missing from a full bucket at `updated`.
@@ -30,6 +43,14 @@ package struct QuotaLedger: Sendable {
         func used(at now: MonotonicTime) -> Double {
             max(0, used - rate * Double(max(0, now.nanoseconds - updated.nanoseconds)) / 1e9)
         }
+
+        /// Returns the tokens that are missing afterwards.
+        mutating func add(_ amount: Double, rate: Double, at now: MonotonicTime) -> Double {
+            used = max(0, used(at: now) + amount)
+            self.rate = rate
+            updated = max(now, updated)
+            return used
+        }
     }
 
     private let memoryLimit: Int
@@ -38,6 +59,7 @@ package struct QuotaLedger: Sendable {
     private var positions: [Account: Int] = [:]
     /// The position that eviction checks next.
     private var cursor = 0
+    private var lastSerial: UInt64 = 0
 
     /// - Parameter memoryLimit: in bytes. The default holds about 10,000 busy clients.
     package init(memoryLimit: Int = 4 << 20) { self.memoryLimit = memoryLimit }
@@ -52,14 +74,25 @@ package struct QuotaLedger: Sendable {
     ///   - now: may be earlier than in the last call, as when two threads share the ledger.
     /// - Returns: the milliseconds that the client must wait; 0 within the quota.
     package mutating func charge(_ amount: Int, to quota: Quota, at now: MonotonicTime) -> Int32 {
+        charge(amount, to: quota, Bookmark(), at: now)
+    }
+
+    /// The same for a caller that charges one quota many times.
+    ///
+    /// - Parameter bookmark: is used with this ledger and this quota only.
+    package mutating func charge(
+        _ amount: Int, to quota: Quota, _ bookmark: borrowing Bookmark, at now: MonotonicTime
+    ) -> Int32 {
         evict(at: now)
-        let (position, rate) = (position(of: quota, at: now), quota.rate)
-        let used = max(0, buckets[position].used(at: now) + Double(amount))
-        buckets[position].used = used
-        buckets[position].rate = rate
-        buckets[position].updated = max(now, buckets[position].updated)
+        var position = bookmark.position.load(ordering: .relaxed)
+        let serial = bookmark.serial.load(ordering: .relaxed)
+        if position >= buckets.count || buckets[position].serial != serial {
+            position = self.position(of: quota, bookmark, at: now)
+        }
+        let rate = quota.rate
+        let used = buckets[position].add(Double(amount), rate: rate, at: now)
         let delay = used * 1000 / rate - quota.kind.burstMilliseconds
-        return Int32(exactly: max(0, delay).rounded(.up)) ?? .max
+        return delay <= 0 ? 0 : Int32(exactly: delay.rounded(.up)) ?? .max
     }
 
     /// Records work that can be refused: controller mutations (KIP-599). Any amount
@@ -73,17 +106,28 @@ package struct QuotaLedger: Sendable {
         return nil
     }
 
-    /// Finds the quota's bucket, or adds it.
-    private mutating func position(of quota: Quota, at now: MonotonicTime) -> Int {
-        var account = Account(kind: quota.kind, entity: quota.sharedBy)
-        if let position = positions[account] { return position }
-        if memory + account.bytes > memoryLimit {
-            account = Account(kind: quota.kind, entity: quota.source)
-            if let position = positions[account] { return position }
+    /// Finds the quota's bucket, or adds it. A bucket that is shared for lack of memory is not bookmarked: the
+    /// client gets its own as soon as there is room.
+    @inline(never) private mutating func position(
+        of quota: Quota, _ bookmark: borrowing Bookmark, at now: MonotonicTime
+    ) -> Int {
+        let own = Account(kind: quota.kind, entity: quota.sharedBy)
+        let position = positions[own]
+        if position == nil, memory + own.bytes > memoryLimit {
+            let shared = Account(kind: quota.kind, entity: quota.source)
+            return positions[shared] ?? add(shared, rate: quota.rate, at: now)
         }
+        let found = position ?? add(own, rate: quota.rate, at: now)
+        bookmark.position.store(found, ordering: .relaxed)
+        bookmark.serial.store(buckets[found].serial, ordering: .relaxed)
+        return found
+    }
+
+    private mutating func add(_ account: Account, rate: Double, at now: MonotonicTime) -> Int {
         memory += account.bytes
         positions[account] = buckets.count
-        buckets.append(Bucket(account: account, rate: quota.rate, updated: now))
+        lastSerial += 1
+        buckets.append(Bucket(account: account, serial: lastSerial, rate: rate, updated: now))
         return buckets.count - 1
     }
 

@@ -49,12 +49,14 @@ package struct AccessGuard: Sendable {
     }
 
     /// Has a request restricted to what its client may do. What the client is refused, the operator hears, too.
+    ///
+    /// - Parameter known: the metadata to judge by; nil for the newest.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func judge<Response: ResponseMessage>(
         _ head: RequestHead, from host: String, at now: MonotonicTime,
-        _ restrict: (Access) -> Verdict<Response>
+        in known: MetadataImage? = nil, _ restrict: (Access) -> Verdict<Response>
     ) -> Verdict<Response> {
-        let image = image()
+        let image = known ?? image()
         let access = access(of: head.principal, from: host, in: image)
         let verdict = restrict(access)
         guard let denial = access.lastDenial else { return verdict }

@@ -26,48 +26,118 @@ internal import ApusWireProtocol
 /// - With acks -1 the answer waits until all replicas in sync have the records.
 /// - Transactional batches (KIP-98) are taken from who names its transactional id. Before the first one
 ///   in a partition the transaction's coordinator is asked (KIP-890).
-struct ProduceHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 3...13
-    static let announcedVersions: ClosedRange<Int16> = 0...13
-    static let endsWithConnection = true
-
-    let view: CurrentView
-    let world: World
+/// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
+final class ProduceHandler: Sendable {
+    private let view: CurrentView
+    private let world: World
     /// Bytes that the compressed batches of one request may expand to together: as many as a request
     /// may have.
-    let contentLimit: Int
-    let verifier: TransactionVerifier
-    let decompression = DecompressionPool()
+    private let contentLimit: Int
+    private let verifier: TransactionVerifier
+    private let decompression = DecompressionPool()
 
-    func handle(_ request: ProduceRequest, _ call: Call<ProduceResponse>) {
-        guard request.acks >= -1, request.acks <= 1 else {
-            let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
-            return call.answer(.with { $0.responses = request.topicData.answers(refusal) })
-        }
-        if namesPartitionTwice(request) {
-            return call.close("a produce request that names a partition twice")
-        }
-        let loop = call.connection.loop
-        guard loop.isCurrent else {
-            let append = ProduceAppend(request, version: call.version, cluster: view.now)
-            return loop.execute { [self] in begin(append, call) }
-        }
-        begin(ProduceAppend(request, version: call.version, cluster: view.now), call)
+    init(view: CurrentView, world: World, contentLimit: Int, verifier: TransactionVerifier) {
+        self.view = view
+        self.world = world
+        self.contentLimit = contentLimit
+        self.verifier = verifier
     }
 
-    private func begin(_ append: consuming ProduceAppend, _ call: Call<ProduceResponse>) {
-        if let question = append.proofs.question {
-            guard let codes = verify(question, append, call) else { return }
-            append.proofs.answered(codes, version: call.version)
+    var route: Route {
+        Route(.produce, versions: 3...13, announcedVersions: 0...13, elementsOnLoop: 1000) {
+            [self] (reader, head, connection, slot, meter, rules, memo) throws(DecodeError) in
+            let usage = rules.throttles?.begin(head, &memo)
+            defer { usage?.handled() }
+            let elementsLeft = reader.elementsLeft
+            let request = try FlatProduceRequest(from: &reader, version: head.version)
+            let call = Call<ProduceResponse>(
+                head: head, connection: connection, slot: slot ?? connection.reserveReply(),
+                meter: meter, rules: rules, usage: usage,
+                requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
+            var delay: Int32 = 0
+            if let usage {
+                guard let owed = usage.admitProduce(reader.bytes.count) else {
+                    return call.close(
+                        "\(head.principal) has exceeded its producer_byte_rate by minutes")
+                }
+                delay = owed
+            }
+            let (cluster, delayOnLoop) = (view.now, slot == nil ? delay : nil)
+            if rules.isGuarded, !memo.allows(request, in: cluster) {
+                return authorize(request, call, in: cluster, &memo, delay: delayOnLoop)
+            }
+            handle(request, call, in: cluster, &memo, delay: delayOnLoop)
         }
-        run(&append, call)
+    }
+
+    /// Asks the ACLs, and handles what they allow.
+    @inline(never) private func authorize(
+        _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
+        _ memo: inout ConnectionMemo, delay: Int32?
+    ) {
+        var allowed = request.decoded()
+        let connection = call.connection
+        let verdict = call.rules.access?.judge(
+            call.head, from: connection.peerAddress, at: connection.loop.now, in: cluster.image
+        ) { allowed.restrict(to: $0) }
+        switch verdict {
+        case .allowed?, nil:
+            memo.allow(allowed, in: cluster)
+            handle(request, call, in: cluster, &memo, delay: delay)
+        case .partly(let complete)?:
+            var call = call
+            call.completion = complete
+            let rest = FlatProduceRequest(allowed, version: request.version)
+            call.requestBytes += rest.frame.count
+            handle(rest, call, in: cluster, &memo, delay: delay)
+        case .refused(let response)?: call.answer(response)
+        case .closed(let reason)?: call.answerNothing(andClose: reason)
+        }
+    }
+
+    /// - Parameter delay: what the client's quotas ask for; nil on a background thread.
+    private func handle(
+        _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
+        _ memo: inout ConnectionMemo, delay: Int32?
+    ) {
+        guard request.acks >= -1, request.acks <= 1 else {
+            let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
+            return call.answer(
+                .with { $0.responses = request.decoded().topicData.answers(refusal) })
+        }
+        if request.namesPartitionTwice {
+            return call.close("a produce request that names a partition twice")
+        }
+        var append = ProduceAppend(
+            request, correlationID: call.head.correlationID, cluster: cluster, &memo)
+        guard delay != nil else {
+            return call.connection.loop.execute { [self, append] in
+                var (append, memo) = (append, ConnectionMemo())
+                begin(&append, call, &memo, delay: nil)
+            }
+        }
+        begin(&append, call, &memo, delay: delay)
+    }
+
+    @inline(__always) private func begin(
+        _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,
+        delay: Int32?
+    ) {
+        if append.request.transactionalID != nil, let question = append.proofs?.question {
+            guard let codes = verify(question, append, call) else { return }
+            append.proofs?.answered(codes, version: call.version)
+        }
+        run(&append, call, &memo, delay: delay)
     }
 
     /// Appends on the loop, and answers. What is too much work goes on in the background.
-    private func run(_ append: inout ProduceAppend, _ call: Call<ProduceResponse>) {
+    private func run(
+        _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,
+        delay: Int32? = nil
+    ) {
         var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
-        if append.run(&budget, in: world) {
-            conclude(append, call)
+        if append.run(&budget, in: world, &memo) {
+            conclude(append, call, delay: delay)
         } else {
             runInBackground(append, call)
         }
@@ -76,16 +146,16 @@ struct ProduceHandler: RequestHandler {
     /// Asks the coordinator about a transaction that has no records yet in some partition. Returns what it
     /// says at once. With nil the append goes on when it has answered, and later requests of the connection wait,
     /// as its batches have an order.
-    private func verify(
+    @inline(never) private func verify(
         _ question: TransactionVerifier.Question, _ append: ProduceAppend,
         _ call: Call<ProduceResponse>
     ) -> [ErrorCode]? {
         let connection = call.connection
         let codes = verifier.verifyAtOnce(question, keeping: call.requestBytes) { [self] codes in
             connection.loop.execute { [self] in
-                var append = append
-                append.proofs.answered(codes, version: call.version)
-                run(&append, call)
+                var (append, memo) = (append, ConnectionMemo())
+                append.proofs?.answered(codes, version: call.version)
+                run(&append, call, &memo)
                 connection.unmute()
             }
         }
@@ -94,56 +164,46 @@ struct ProduceHandler: RequestHandler {
     }
 
     /// Appends what is left of a request away from the loop.
-    private func runInBackground(_ append: ProduceAppend, _ call: Call<ProduceResponse>) {
+    @inline(never) private func runInBackground(
+        _ append: ProduceAppend, _ call: Call<ProduceResponse>
+    ) {
         let isTaken = call.connection.carryOut(
             call.slot, with: append, in: world.background, .producing
         ) { [self] append, _ in
-            var append = append
+            var (append, memo) = (append, ConnectionMemo())
             var budget = ValidationBudget(
                 .background, contentLimit: contentLimit, pool: decompression)
-            _ = append.run(&budget, in: world)
+            _ = append.run(&budget, in: world, &memo)
             conclude(append, call)
         }
         if !isTaken { call.close("the background queue is full for Produce") }
     }
 
     /// Answers when the batches are in their logs, or lets the answer wait for the disk.
-    private func conclude(_ append: ProduceAppend, _ call: Call<ProduceResponse>) {
-        if append.request.acks != 0 {
-            if append.waits.isEmpty {
-                if append.refused == nil { return call.answer(append.response) }
-                return call.answer(append.response, knowing: view)
-            }
-            let parked = ParkedProduce(
-                call, response: append.response, waits: append.waits, view: view)
-            let timeout = Int64(append.request.timeoutMs)
-            return call.connection.loop.enter { parked.start(timeoutMilliseconds: timeout) }
-        }
+    @inline(__always) private func conclude(
+        _ append: ProduceAppend, _ call: Call<ProduceResponse>, delay: Int32? = nil
+    ) {
+        if append.request.acks == 0 { return concludeSilently(append, call) }
+        if !append.waits.isEmpty { return park(append, call) }
+        call.answer(append.response, append.failures, knowing: view, delay: delay)
+    }
+
+    @inline(never) private func park(_ append: ProduceAppend, _ call: Call<ProduceResponse>) {
+        let parked = ParkedProduce(call, append, view: view)
+        let (waits, timeout) = (append.waits, Int64(append.request.timeoutMs))
+        let loop = call.connection.loop
+        if loop.isCurrent { return parked.start(waits, timeoutMilliseconds: timeout) }
+        loop.execute { parked.start(waits, timeoutMilliseconds: timeout) }
+    }
+
+    @inline(never) private func concludeSilently(
+        _ append: ProduceAppend, _ call: Call<ProduceResponse>
+    ) {
         for wait in append.waits { flush(wait) }
         if let refused = append.refused {
             return call.answerNothing(andClose: "produce with acks=0 failed: \(refused.message)")
         }
         call.answerNothing()
-    }
-
-    private func namesPartitionTwice(_ request: ProduceRequest) -> Bool {
-        struct Name: Hashable {
-            let topic: ExactString
-            let topicID: UUID128
-            let partition: Int32
-        }
-        if request.topicData.count == 1, request.topicData[0].partitionData.ascends(by: \.index) {
-            return false
-        }
-        var names: Set<Name> = []
-        for topic in request.topicData {
-            for data in topic.partitionData {
-                let name = Name(
-                    topic: topic.name.exact, topicID: topic.topicId, partition: data.index)
-                if !names.insert(name).inserted { return true }
-            }
-        }
-        return false
     }
 
     /// `flush.messages` is reached by records whose producer wants no answer.
@@ -153,5 +213,25 @@ struct ProduceHandler: RequestHandler {
             if let refusal { log(.warn, "flush of \(wait.partition.id): \(refusal.message)") }
         }
     }
+}
 
+extension ConnectionMemo {
+    /// Whether the ACLs of this view are known to allow the whole request.
+    fileprivate mutating func allows(_ request: FlatProduceRequest, in cluster: ClusterView) -> Bool
+    {
+        let basis = Basis(cluster.image)
+        if let id = request.transactionalID, !mayWrite(transactionalID: id, by: basis) {
+            return false
+        }
+        return request.allTopics {
+            let name = topicName.text(of: request.name(of: $0))
+            return mayWrite(topic: name, $0.id, by: basis)
+        }
+    }
+
+    fileprivate mutating func allow(_ request: ProduceRequest, in cluster: ClusterView) {
+        let basis = Basis(cluster.image)
+        if let id = request.transactionalId { allowWrite(transactionalID: id, by: basis) }
+        for topic in request.topicData { allowWrite(topic: topic.name, topic.topicId, by: basis) }
+    }
 }

@@ -17,20 +17,17 @@ internal import LogCore
 final class ParkedProduce: Sendable {
     /// A partition that is waited for.
     struct Wait: Sendable {
-        /// Its place in the response.
-        let topic: Int
-        let part: Int
+        let place: ProduceProofs.Place
         let partition: Partition
         let appended: AppendResult
-        /// What is said of it then.
-        let answer: ProduceResponse.PartitionProduceResponse
     }
 
     private struct Waiting: Sendable {
         let call: Call<ProduceResponse>
-        let waits: [Wait]
-        /// What would be said now.
-        var response: ProduceResponse
+        let response: FlatProduceResponse
+        var failures: [ProduceAppend.Failure]
+        /// nil for a partition that is done.
+        var waits: [Wait?]
         /// Partitions that are not done yet.
         var open: Int
         var deadline: TimerToken?
@@ -40,34 +37,31 @@ final class ParkedProduce: Sendable {
     /// nil once it is answered: a partition may keep this object for longer.
     private let waiting: Guarded<Waiting?>
 
-    /// - Parameter response: complete but for the partitions of `waits`.
-    init(
-        _ call: Call<ProduceResponse>, response: ProduceResponse, waits: [Wait], view: CurrentView
-    ) {
+    /// - Parameter append: has run to its end.
+    init(_ call: Call<ProduceResponse>, _ append: ProduceAppend, view: CurrentView) {
         loop = call.connection.loop
         self.view = view
-        var response = response
-        let late = Refusal(
-            .requestTimedOut, "the request timed out before the records were replicated or flushed")
-        for wait in waits {
-            response.responses[wait.topic].partitionResponses[wait.part].fill(late)
-        }
-        waiting = Guarded(Waiting(call: call, waits: waits, response: response, open: waits.count))
+        waiting = Guarded(
+            Waiting(
+                call: call, response: append.response, failures: append.failures,
+                waits: append.waits, open: append.waits.count))
     }
 
     /// On the connection's loop, once.
-    func start(timeoutMilliseconds: Int64) {
+    ///
+    /// - Parameter waits: those of the append.
+    func start(_ waits: [Wait], timeoutMilliseconds: Int64) {
         let end = loop.now.adding(milliseconds: max(timeoutMilliseconds, 0))
         let deadline = loop.schedule(at: end) { [self] in answer() }
         let started = waiting.withLock { waiting in
             waiting?.deadline = deadline
-            return waiting.map { ($0.call, $0.waits) }
+            return waiting?.call
         }
-        guard let (call, waits) = started else { return }
+        guard let call = started else { return }
         let isWanted: @Sendable () -> Bool = { [self] in waiting.withLock { $0 != nil } }
-        for wait in waits {
+        for (number, wait) in waits.enumerated() {
             wait.partition.whenAcknowledged(wait.appended, while: isWanted) { [self] in
-                finish(wait, $0)
+                finish(number, $0)
             }
         }
         if call.connection.isClosed { return answer() }
@@ -75,14 +69,16 @@ final class ParkedProduce: Sendable {
         call.connection.whenEnding(call.slot, .keeping(bytes: bytes)) { [self] in answerIfClosed() }
     }
 
-    private func finish(_ wait: Wait, _ refusal: Refusal?) {
-        var part = wait.answer
-        if let refusal { part.fill(refusal) }
-        let isLast = waiting.withLock { waiting in
-            waiting?.response.responses[wait.topic].partitionResponses[wait.part] = part
+    private func finish(_ number: Int, _ refusal: Refusal?) {
+        let (wait, isLast) = waiting.withLock { waiting -> (Wait?, Bool) in
+            guard let wait = waiting?.waits[number] else { return (nil, false) }
+            waiting?.waits[number] = nil
+            if let refusal { waiting?.failures.append(.init(place: wait.place, refusal: refusal)) }
             waiting?.open -= 1
-            return waiting?.open == 0
+            return (wait, waiting?.open == 0)
         }
+        // A partition takes its own lock when it is released for the last time.
+        withExtendedLifetime(wait) {}
         if isLast { loop.execute { [self] in answer() } }
     }
 
@@ -92,10 +88,16 @@ final class ParkedProduce: Sendable {
 
     /// On the loop. Does nothing the second time.
     private func answer() {
-        guard let last = waiting.withLock({ $0.take() }) else { return }
+        guard var last = waiting.withLock({ $0.take() }) else { return }
         if let deadline = last.deadline { loop.cancel(deadline) }
-        if last.open > 0 { for wait in last.waits { wait.partition.giveUpWait() } }
+        for case let wait? in last.waits {
+            wait.partition.giveUpWait()
+            last.failures.append(.init(place: wait.place, refusal: Self.late))
+        }
         if last.call.connection.isClosed { return last.call.answerNothing() }
-        last.call.answer(last.response, knowing: view)
+        last.call.answer(last.response, last.failures, knowing: view)
     }
+
+    private static let late = Refusal(
+        .requestTimedOut, "the request timed out before the records were replicated or flushed")
 }

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
@@ -9,115 +10,164 @@ internal import LogCore
 ///
 /// It may stop between two batches and go on in another thread.
 struct ProduceAppend: Sendable {
-    let request: ProduceRequest
-    private let version: Int16
+    /// A batch that is not appended, or not acknowledged.
+    struct Failure: Sendable {
+        let place: ProduceProofs.Place
+        let refusal: Refusal
+    }
+
+    let request: FlatProduceRequest
     private let cluster: ClusterView
-    /// What is answered for the batches that were appended or refused, in the order of the request.
-    private(set) var response = ProduceResponse()
-    /// The last refusal, if there was one.
-    private(set) var refused: Refusal?
+    /// Has a place for each batch that was appended or refused, in the order of the request.
+    private(set) var response: FlatProduceResponse
+    private(set) var failures: [Failure] = []
     /// What has to be on disk, or on other brokers, before the answer.
     private(set) var waits: [ParkedProduce.Wait] = []
-    /// What its transaction may write to.
-    var proofs: ProduceProofs
+    /// What its transaction may write to; nil without a transactional id.
+    var proofs: ProduceProofs?
+    /// The next batch, and where its topic begins in the frame.
+    private var next: ProduceProofs.Place = (0, 0)
+    private var topicPosition: Int
+    /// Where the next batch begins in the frame; nil before its topic is begun.
+    private var batchPosition: Int?
 
-    init(_ request: ProduceRequest, version: Int16, cluster: ClusterView) {
+    @inline(__always)
+    init(
+        _ request: FlatProduceRequest, correlationID: Int32, cluster: ClusterView,
+        _ memo: inout ConnectionMemo
+    ) {
         self.request = request
-        self.version = version
         self.cluster = cluster
-        proofs = ProduceProofs(request, version: version, in: cluster)
+        response = FlatProduceResponse(to: request, correlationID: correlationID, &memo)
+        topicPosition = request.topics
+        if request.transactionalID != nil {
+            proofs = ProduceProofs(request.decoded(), version: request.version, in: cluster)
+        }
     }
+
+    /// The last refusal, if there was one.
+    var refused: Refusal? { failures.last?.refusal }
 
     /// Appends the batches that are left. Returns false where the next one is too much work for
     /// `budget`: it is then the first of those that are left.
-    mutating func run(_ budget: inout ValidationBudget, in world: World) -> Bool {
+    mutating func run(
+        _ budget: inout ValidationBudget, in world: World, _ memo: inout ConnectionMemo
+    ) -> Bool {
         let now = world.clock.wall()
-
-        // The last topic that was begun may not be complete.
-        for index in max(response.responses.count - 1, 0)..<request.topicData.count {
-            let topic = request.topicData[index]
-            if index == response.responses.count {
-                response.responses.append(.init(topic.name, topic.topicId, []))
-                response.responses[index].partitionResponses.reserveCapacity(
-                    topic.partitionData.count)
+        while next.topic < request.topicCount {
+            let topic = request.topic(at: topicPosition)
+            let utf8 = request.name(of: topic)
+            if batchPosition == nil {
+                response.beginTopic(utf8, topic.id, partitions: topic.batchCount)
             }
-            let done = response.responses[index].partitionResponses.count
-            for part in done..<topic.partitionData.count {
-                guard
-                    let answer = append(
-                        topic.partitionData[part], of: topic, at: (index, part), now, &budget,
-                        world.log)
-                else {
-                    return false
+            var position = batchPosition ?? topic.batches
+            let name = memo.topicName.text(of: utf8)
+            let replicas = cluster.replicas(forProducer: name, topic.id, version: request.version)
+            while next.part < topic.batchCount {
+                batchPosition = position
+                guard budget.take(ValidationBudget.batchCost) else { return false }
+                let (index, records) = request.batch(at: &position)
+                var partition = replicas.indices.contains(Int(index)) ? replicas[Int(index)] : nil
+                do throws(Refusal) {
+                    if partition?.isLeading != true {
+                        partition = nil
+                        partition = try cluster.partition(
+                            forProducer: name, topic.id, index, version: request.version)
+                    }
+                    guard let partition, try append(records, to: partition, index, now, &budget)
+                    else { return false }
+                } catch {
+                    partition?.meter?.count(.failedProduces)
+                    refuse(name, index, error, world.log)
                 }
-                response.responses[index].partitionResponses.append(answer)
+                partition?.meter?.count(.produces)
+                next.part += 1
             }
+            request.endTopic(at: &position)
+            response.endTopic()
+            (next, topicPosition, batchPosition) = ((next.topic + 1, 0), position, nil)
         }
         return true
     }
 
-    /// Returns what is to be said of a batch; nil where it is too much work.
+    /// Returns false where it is too much work.
     private mutating func append(
-        _ data: ProduceRequest.PartitionProduceData, of topic: ProduceRequest.TopicProduceData,
-        at place: ProduceProofs.Place, _ now: Timestamp, _ budget: inout ValidationBudget,
-        _ log: any LogSink
-    ) -> ProduceResponse.PartitionProduceResponse? {
-        guard budget.take(ValidationBudget.batchCost) else { return nil }
-        var part = ProduceResponse.PartitionProduceResponse()
-        part.index = data.index
-        var meter: PartitionMeter?
-        do throws(Refusal) {
-            let partition = try cluster.partition(
-                forProducer: topic.name, topic.topicId, data.index, version: version)
-            meter = partition.meter
-            guard let result = try append(data.records, at: place, to: partition, now, &budget)
-            else {
-                return nil
-            }
-            part.fill(result)
-            if result.isFlushDue || result.awaitsReplicas {
-                waits.append(
-                    .init(
-                        topic: place.topic, part: place.part,
-                        partition: partition, appended: result, answer: part))
-            }
-        } catch {
-            refused = error
-            meter?.count(.failedProduces)
-            part.fill(error)
-            log(.debug, "produce to \(topic.name)-\(data.index) refused: \(error.message)")
-        }
-        meter?.count(.produces)
-        return part
-    }
-
-    private func append(
-        _ records: Payload?, at place: ProduceProofs.Place, to partition: Partition,
-        _ now: Timestamp,
+        _ records: Bytes, to partition: Partition, _ index: Int32, _ now: Timestamp,
         _ budget: inout ValidationBudget
-    ) throws(Refusal) -> AppendResult? {
-        guard case .bytes(let bytes) = records, !bytes.isEmpty else {
-            throw Refusal(.invalidRecord, "no records for \(partition.id)")
-        }
+    ) throws(Refusal) -> Bool {
+        if records.isEmpty { throw Refusal(.invalidRecord, "no records for \(partition.id)") }
+        let isOfTransaction = request.transactionalID != nil
         let validation = ProduceValidation(
-            topic: partition.validationSettings, version: version, now: now,
-            isOfTransaction: request.transactionalId != nil)
-        guard let batch = try validation.check(bytes, &budget) else { return nil }
-        return try partition.append(
-            batch, acks: request.acks, now: now,
-            on: AppendTerms(transaction: try transaction(of: batch, at: place)))
+            topic: partition.validationSettings, version: request.version, now: now,
+            isOfTransaction: isOfTransaction)
+        guard let batch = try validation.check(records, &budget) else { return false }
+        var terms = AppendTerms()
+        if isOfTransaction, let proofs, let header = RecordBatchHeader(transactional: batch) {
+            terms.transaction = .within(try proofs.write(header, at: next))
+        }
+        let result = try partition.append(batch, acks: request.acks, now: now, on: terms)
+        response.add(
+            partition: index, baseOffset: result.firstOffset, logAppendTime: result.logAppendTime,
+            logStartOffset: result.logStartOffset)
+        if result.isFlushDue || result.awaitsReplicas {
+            if waits.isEmpty { waits.reserveCapacity(min(request.batchCount, 64)) }
+            waits.append(.init(place: next, partition: partition, appended: result))
+        }
+        return true
     }
 
-    private func transaction(
-        of batch: Bytes, at place: ProduceProofs.Place
-    ) throws(Refusal) -> AppendTerms.Transaction {
-        guard request.transactionalId != nil, let header = RecordBatchHeader(transactional: batch)
-        else { return .plain }
-        return .within(try proofs.write(header, at: place))
+    @inline(never) private mutating func refuse(
+        _ topic: String, _ index: Int32, _ refusal: Refusal, _ log: any LogSink
+    ) {
+        failures.append(Failure(place: next, refusal: refusal))
+        response.add(
+            partition: index, baseOffset: .none, logAppendTime: .none, logStartOffset: .none)
+        log(.debug, "produce to \(topic)-\(index) refused: \(refusal.message)")
+    }
+}
+
+extension Call<ProduceResponse> {
+    /// Sends the response, with these errors in it. From any thread.
+    ///
+    /// - Parameter delay: what the client's quotas ask for, if that was found out in this turn of the loop.
+    @inline(__always) func answer(
+        _ response: FlatProduceResponse, _ failures: [ProduceAppend.Failure],
+        knowing view: CurrentView, delay: Int32? = nil
+    ) {
+        guard failures.isEmpty, completion == nil, response.frameBytes <= rules.longest,
+            delay != nil || connection.loop.isCurrent
+        else { return answer(response.decoded(with: failures), knowing: view) }
+        let delay = delay ?? usage?.delay() ?? 0
+        if delay > 0 { connection.mute(forMilliseconds: delay) }
+        connection.complete(slot, withFrame: response.frame(throttleTimeMs: delay))
+        meter?.answered(.produce, AnswerErrors(successes: UInt64(response.partitionCount)))
+    }
+}
+
+extension FlatProduceResponse {
+    @inline(never) fileprivate func decoded(with failures: [ProduceAppend.Failure])
+        -> ProduceResponse
+    {
+        var response = decoded()
+        for failure in failures {
+            let (topic, part) = failure.place
+            response.responses[topic].partitionResponses[part].fill(failure.refusal)
+        }
+        return response
     }
 }
 
 extension ClusterView {
+    /// This broker's replicas of a topic that a produce request names; none if clients cannot write to it.
+    fileprivate func replicas(forProducer name: String, _ id: TopicID, version: Int16)
+        -> [Partition?]
+    {
+        guard let name = version >= 13 ? image.topic(id)?.name : name,
+            !InternalTopics.contains(name)
+        else { return [] }
+        return partitions(of: name)
+    }
+
     /// The partition that a produce request names: by its topic's id from version 13 on.
     func partition(forProducer name: String, _ id: TopicID, _ index: Int32, version: Int16)
         throws(Refusal) -> Partition
@@ -130,20 +180,7 @@ extension ClusterView {
     }
 }
 
-extension ProduceResponse.TopicProduceResponse {
-    init(_ topic: String, _ id: TopicID, _ parts: [ProduceResponse.PartitionProduceResponse]) {
-        self.init()
-        (name, topicId, partitionResponses) = (topic, id, parts)
-    }
-}
-
 extension ProduceResponse.PartitionProduceResponse {
-    mutating func fill(_ result: AppendResult) {
-        baseOffset = result.firstOffset.rawValue
-        logAppendTimeMs = result.logAppendTime.rawValue
-        logStartOffset = result.logStartOffset.rawValue
-    }
-
     mutating func fill(_ refusal: Refusal) {
         errorCode = refusal.code.rawValue
         errorMessage = refusal.message

@@ -27,7 +27,7 @@ package enum BrokerRoutes {
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
         let clientRoutes = [
-            Route(hot: produce, shortcut: ProduceShortcut(to: produce)),
+            produce.route,
             Route(
                 hot: FetchHandler(
                     view: view,

@@ -29,7 +29,7 @@ package final class AnswerRules: Sendable {
     let hasBackground: Bool
     /// nil: everybody may do everything.
     package let access: AccessGuard?
-    private let isGuarded: Bool
+    let isGuarded: Bool
     /// nil: quotas do not count here.
     let throttles: Throttles?
     /// nil: they have no bound.
@@ -54,10 +54,7 @@ package final class AnswerRules: Sendable {
         self.peerLog = peerLog
     }
 
-    /// Whether it is all the same who asks.
-    var isUnrestricted: Bool { !isGuarded && throttles?.isEmpty != false }
-
-    fileprivate var longest: Int { min(maximumBytes, maximumMemory) }
+    var longest: Int { min(maximumBytes, maximumMemory) }
 }
 
 /// One request that waits for its answer.

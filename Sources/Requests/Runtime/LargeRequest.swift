@@ -46,10 +46,10 @@ extension RequestRouter {
         let slot = connection.reserveReply()
         let isTaken = connection.carryOut(slot, with: reader, in: background, .requests) {
             [self] reader, _ in
-            var reader = reader
+            var (reader, memo) = (reader, ConnectionMemo())
             reader.elementsLeft = rules.maximumElements
             do throws(DecodeError) {
-                try route.decodeAndHandle(&reader, head, connection, slot, meter, rules)
+                try route.decodeAndHandle(&reader, head, connection, slot, meter, rules, &memo)
             } catch {
                 connection.loop.execute { [self] in
                     reject(connection, "a malformed request: \(error)")

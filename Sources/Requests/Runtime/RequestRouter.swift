@@ -1,4 +1,4 @@
-package import ApusMetadata
+internal import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusWireProtocol
@@ -44,28 +44,40 @@ final class Route: Sendable {
     let versions: ClosedRange<Int16>
     let announcedVersions: ClosedRange<Int16>
     let elementsOnLoop: Int
-    let decodeAndHandle:
+    let decodeAndHandle: Serve
+
+    /// On the connection's loop there is no slot yet. On a background thread there is one.
+    typealias Serve =
         @Sendable (
-            inout ByteReader, RequestHead, any Connection, ReplySlot?, RequestMeter?, AnswerRules
+            inout ByteReader, RequestHead, any Connection, ReplySlot?, RequestMeter?, AnswerRules,
+            inout ConnectionMemo
         ) throws(DecodeError) -> Void
 
-    /// Is tried first, where neither access rules nor quotas have a say.
-    let shortcut: (any RequestShortcut)?
+    /// For a handler that reads its requests itself, and applies ACLs and quotas itself.
+    init(
+        _ apiKey: APIKey, versions: ClosedRange<Int16>, announcedVersions: ClosedRange<Int16>,
+        elementsOnLoop: Int, _ serve: @escaping Serve
+    ) {
+        self.apiKey = apiKey
+        self.versions = versions
+        self.announcedVersions = announcedVersions
+        self.elementsOnLoop = elementsOnLoop
+        decodeAndHandle = serve
+    }
 
     /// Compiled once for all handlers: there are seventy, and each copy costs build time.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     convenience init(_ handler: some RequestHandler) { self.init(hot: handler) }
 
     /// Compiled for this handler.
-    init<Handler: RequestHandler>(hot handler: Handler, shortcut: (any RequestShortcut)? = nil) {
-        self.shortcut = shortcut
+    init<Handler: RequestHandler>(hot handler: Handler) {
         apiKey = Handler.Request.apiKey
         versions = Handler.versions
         announcedVersions = Handler.announcedVersions
         elementsOnLoop = Handler.elementsOnLoop
         decodeAndHandle = {
-            (reader, head, connection, slot, meter, rules) throws(DecodeError) in
-            var usage = rules.throttles?.begin(head)
+            (reader, head, connection, slot, meter, rules, memo) throws(DecodeError) in
+            var usage = rules.throttles?.begin(head, &memo)
             defer { usage?.handled() }
             let elementsLeft = reader.elementsLeft
             // What follows the body is passed over, as Kafka does: librdkafka sends a few bytes
@@ -80,10 +92,6 @@ final class Route: Sendable {
                 head: head, connection: connection, slot: slot ?? connection.reserveReply(),
                 meter: meter, rules: rules, usage: usage,
                 requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
-            if head.apiKey == .produce, usage?.mayProduce(reader.bytes.count) == false {
-                return call.close(
-                    "\(head.principal) has exceeded its producer_byte_rate by minutes")
-            }
             if !Handler.endsWithConnection, let abandoned = rules.abandoned {
                 call.claim = abandoned.admit(
                     head.apiKey, contentBytes: call.requestBytes, on: connection)
@@ -166,11 +174,19 @@ package final class RequestRouter: ConnectionHandler, Sendable {
     package func opened(_ connection: any Connection) { meters?.opened(connection) }
 
     package func received(frame: Bytes, on connection: any Connection) {
-        serve(frame, on: connection, as: nil)
+        serve(frame, on: connection, as: .anonymous)
     }
 
-    /// - Parameter principal: nil on a listener without logins.
-    package func serve(_ frame: Bytes, on connection: any Connection, as principal: Principal?) {
+    /// For a request after which nothing has to be remembered.
+    func serve(_ frame: Bytes, on connection: any Connection, as principal: Principal) {
+        var memo = ConnectionMemo()
+        serve(frame, on: connection, as: principal, &memo)
+    }
+
+    func serve(
+        _ frame: Bytes, on connection: any Connection, as principal: Principal,
+        _ memo: inout ConnectionMemo
+    ) {
         do throws(DecodeError) {
             var reader = ByteReader(frame, elements: rules.maximumElements)
             let key = APIKey(rawValue: try reader.readInt16())
@@ -187,18 +203,11 @@ package final class RequestRouter: ConnectionHandler, Sendable {
                     "a request of \(key) version \(version), but the supported versions are \(served)"
                 )
             }
-            let header = try RequestHeader(key, version, restFrom: &reader)
+            let head = try memo.readHead(key, version, from: &reader, of: principal)
             if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
             let (body, meter) = (reader, meter(key, version, connection))
             func handle() throws(DecodeError) {
-                if let shortcut = route.shortcut, rules.isUnrestricted,
-                    shortcut.serve(body, header, on: connection, meter, rules)
-                {
-                    return
-                }
-                try serve(
-                    body, RequestHead(header, of: principal ?? .anonymous), by: route, connection,
-                    meter)
+                try serve(body, head, by: route, connection, meter, &memo)
             }
             if let meters { try meters.timing(key, handle) } else { try handle() }
         } catch {
@@ -208,11 +217,11 @@ package final class RequestRouter: ConnectionHandler, Sendable {
 
     private func serve(
         _ body: ByteReader, _ head: RequestHead, by route: Route, _ connection: any Connection,
-        _ meter: RequestMeter?
+        _ meter: RequestMeter?, _ memo: inout ConnectionMemo
     ) throws(DecodeError) {
         do throws(DecodeError) {
             var reader = body
-            try route.decodeAndHandle(&reader, head, connection, nil, meter, rules)
+            try route.decodeAndHandle(&reader, head, connection, nil, meter, rules, &memo)
         } catch {
             guard case .tooManyElements = error.reason, let background = rules.background else {
                 throw error
@@ -286,11 +295,19 @@ package final class RequestRouter: ConnectionHandler, Sendable {
     }
 }
 
-/// Serves the most common form of a request without decoding it into a message.
-protocol RequestShortcut: AnyObject, Sendable {
-    /// Returns false if it has done nothing. Called on the connection's loop.
-    func serve(
-        _ body: ByteReader, _ header: RequestHeader, on connection: any Connection,
-        _ meter: RequestMeter?, _ rules: AnswerRules
-    ) -> Bool
+/// Gives the frames of a connection without logins to the router.
+final class AnonymousSession: ConnectionHandler {
+    private let router: RequestRouter
+    private var memo = ConnectionMemo()
+    private let principal = Principal.anonymous
+
+    init(_ router: RequestRouter) { self.router = router }
+
+    func received(frame: Bytes, on connection: any Connection) {
+        router.serve(frame, on: connection, as: principal, &memo)
+    }
+
+    func closed(_ connection: any Connection, reason: String) {
+        router.closed(connection, reason: reason)
+    }
 }

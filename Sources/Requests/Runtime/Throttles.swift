@@ -21,6 +21,8 @@ package final class Throttles: Sendable {
     private let connections: ConnectionLimits
     private let clock: any Clock
     private let hasQuotas = Atomic<Bool>(false)
+    /// How often the quotas have changed. Written under the lock of `state`.
+    private let changes = Atomic<Int>(0)
     private let state = Guarded(State())
     private let ledger = Guarded(QuotaLedger())
 
@@ -48,6 +50,7 @@ package final class Throttles: Sendable {
         let rates = quotas.connectionRates
         state.withLock { state in
             state.quotas = quotas
+            changes.wrappingAdd(1, ordering: .relaxed)
             (state.rates.perAddress, state.rates.overrides) = rates
             connections.change(rates: state.rates)
         }
@@ -57,64 +60,120 @@ package final class Throttles: Sendable {
     package var isEmpty: Bool { !hasQuotas.load(ordering: .relaxed) }
 
     /// Begins to count a request; nil where there are no quotas.
-    func begin(_ head: RequestHead) -> Usage? {
-        isEmpty ? nil : Usage(head, self)
+    func begin(_ head: RequestHead, _ memo: inout ConnectionMemo) -> Usage? {
+        if isEmpty { return nil }
+        let client: Client
+        if let last = memo.quotas, last.changes == changes.load(ordering: .relaxed) {
+            client = last
+        } else {
+            client = Client(head, self)
+            memo.keep(client)
+        }
+        return Usage(client: client, apiKey: head.apiKey, began: clock.monotonic())
     }
 
-    /// Returns the delay in milliseconds.
-    private func charge(_ amount: Int, to quota: Quota?) -> Int32 {
-        guard let quota else { return 0 }
-        let now = clock.monotonic()
-        return min(ledger.withLock { $0.charge(amount, to: quota, at: now) }, Self.longestDelay)
-    }
-
-    /// What one request takes of its client's quotas.
-    final class Usage: Sendable {
-        private let throttles: Throttles
-        private let began: MonotonicTime
-        private let time: Quota?
-        private let bandwidth: Quota?
+    /// The quotas of one user with one client id, until any quota changes.
+    final class Client: Sendable {
+        fileprivate let throttles: Throttles
+        fileprivate let changes: Int
+        fileprivate let time: Quota?
+        fileprivate let produced: Quota?
+        fileprivate let fetched: Quota?
+        /// Of these three quotas. Used under the ledger's lock.
+        private let timeBookmark = QuotaLedger.Bookmark()
+        private let producedBookmark = QuotaLedger.Bookmark()
+        private let fetchedBookmark = QuotaLedger.Bookmark()
 
         fileprivate init(_ head: RequestHead, _ throttles: Throttles) {
-            let quotas = throttles.state.withLock { $0.quotas }
+            let (quotas, changes) = throttles.state.withLock {
+                ($0.quotas, throttles.changes.load(ordering: .relaxed))
+            }
             func quota(_ kind: QuotaKind) -> Quota? {
                 quotas.quota(kind, user: head.principal.name, clientID: head.clientID ?? "")
             }
             self.throttles = throttles
-            began = throttles.clock.monotonic()
+            self.changes = changes
             time = quota(.requestPercentage)
-            bandwidth =
-                switch head.apiKey {
-                case .produce: quota(.producerByteRate)
-                case .fetch, .shareFetch: quota(.consumerByteRate)
-                default: nil
-                }
+            produced = quota(.producerByteRate)
+            fetched = quota(.consumerByteRate)
         }
 
-        /// Charges a Produce. Returns false where the debt is beyond the longest delay: a client gets there by taking a new
-        /// connection for each request.
-        func mayProduce(_ bytes: Int) -> Bool {
-            if throttles.charge(0, to: bandwidth) == Throttles.longestDelay { return false }
-            _ = throttles.charge(bytes, to: bandwidth)
-            return true
+        /// - Parameter quota: one of this client's.
+        @inline(__always) fileprivate func charge(
+            _ amount: Int, to quota: Quota, in ledger: inout QuotaLedger, at now: MonotonicTime
+        ) -> Int32 {
+            switch quota.kind {
+            case .requestPercentage: ledger.charge(amount, to: quota, timeBookmark, at: now)
+            case .producerByteRate: ledger.charge(amount, to: quota, producedBookmark, at: now)
+            default: ledger.charge(amount, to: quota, fetchedBookmark, at: now)
+            }
+        }
+    }
+
+    /// What one request takes of its client's quotas.
+    struct Usage: Sendable {
+        fileprivate let client: Client
+        fileprivate let apiKey: APIKey
+        fileprivate let began: MonotonicTime
+
+        /// Charges a Produce, and returns the milliseconds that the client has to wait as of now. Returns nil if the debt is
+        /// beyond the longest delay: a client gets there by taking a new connection for each request.
+        func admitProduce(_ bytes: Int) -> Int32? {
+            client.throttles.ledger.withLock { ledger in
+                var delay: Int32 = 0
+                if let quota = client.produced {
+                    delay = client.charge(bytes, to: quota, in: &ledger, at: began)
+                    // A refused request is not charged, and a request is not refused for its own bytes.
+                    if delay >= Throttles.longestDelay {
+                        let before = client.charge(-bytes, to: quota, in: &ledger, at: began)
+                        if before >= Throttles.longestDelay { return nil }
+                        _ = client.charge(bytes, to: quota, in: &ledger, at: began)
+                    }
+                }
+                guard let quota = client.time else { return min(delay, Throttles.longestDelay) }
+                delay = max(delay, client.charge(0, to: quota, in: &ledger, at: began))
+                return min(delay, Throttles.longestDelay)
+            }
+        }
+
+        private var bandwidth: Quota? {
+            switch apiKey {
+            case .produce: client.produced
+            case .fetch, .shareFetch: client.fetched
+            default: nil
+            }
+        }
+
+        /// Returns the delay in milliseconds.
+        private func charge(_ amount: Int, to quota: Quota?) -> Int32 {
+            guard let quota else { return 0 }
+            let now = client.throttles.clock.monotonic()
+            let delay = client.throttles.ledger.withLock {
+                client.charge(amount, to: quota, in: &$0, at: now)
+            }
+            return min(delay, Throttles.longestDelay)
         }
 
         /// The handler has returned. Time that the request waits after this is not counted.
         func handled() {
-            _ = throttles.charge(
-                Int(throttles.clock.monotonic().nanoseconds - began.nanoseconds), to: time)
+            guard let quota = client.time else { return }
+            let now = client.throttles.clock.monotonic()
+            let nanoseconds = Int(now.nanoseconds - began.nanoseconds)
+            client.throttles.ledger.withLock {
+                _ = client.charge(nanoseconds, to: quota, in: &$0, at: now)
+            }
         }
 
         /// Bytes of records that a Fetch may take: a second's worth, or none while the client is in debt.
         var fetchAllowance: Int {
             guard let bandwidth else { return .max }
-            if throttles.charge(0, to: bandwidth) > 0 { return 0 }
+            if charge(0, to: bandwidth) > 0 { return 0 }
             return max(Int(exactly: bandwidth.value.rounded(.up)) ?? .max, 1)
         }
 
         /// Milliseconds that the client has to wait.
         func delay(fetched bytes: Int = 0) -> Int32 {
-            max(throttles.charge(bytes, to: bandwidth), throttles.charge(0, to: time))
+            max(charge(bytes, to: bandwidth), charge(0, to: client.time))
         }
 
         /// The same after this answer, in which the controller may have asked for a delay of its own.

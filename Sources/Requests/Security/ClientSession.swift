@@ -37,6 +37,7 @@ final class ClientSession: ConnectionHandler {
     private let security: ListenerSecurity
     private let users: CurrentView?
     private let strangers: NewestConnections
+    private var memo = ConnectionMemo()
     private var state: State
     /// Set until the first login.
     private let loginTimeout: Alarm
@@ -124,7 +125,7 @@ final class ClientSession: ConnectionHandler {
                 if isDeleted(identity) {
                     return router.reject(connection, "\(identity.principal) was deleted")
                 }
-                return router.serve(frame, on: connection, as: identity.principal)
+                return router.serve(frame, on: connection, as: identity.principal, &memo)
             }
             questions += 1
             guard key == .apiVersions, questions <= 2 else {

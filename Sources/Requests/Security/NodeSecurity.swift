@@ -99,7 +99,7 @@ package final class NodeSecurity: Sendable {
             credentials: logins[listener]?.credentials, random: world.random, log: peerLog)
     }
 
-    /// What takes the frames of a new connection: the router, or before it a session that finds out who that is.
+    /// What takes the frames of a new connection: a session that knows who the client is, and gives them to the router.
     ///
     /// - Parameter users: where the credentials of SCRAM are; nil on listeners of controllers.
     package func handler(
@@ -107,11 +107,12 @@ package final class NodeSecurity: Sendable {
     )
         -> any ConnectionHandler
     {
-        listeners[connection.listenerName].map {
-            ClientSession(
-                router, $0, users: users,
-                among: users == nil ? strangers.ofController : strangers.ofBroker, on: connection)
-        } ?? router
+        guard let security = listeners[connection.listenerName] else {
+            return AnonymousSession(router)
+        }
+        return ClientSession(
+            router, security, users: users,
+            among: users == nil ? strangers.ofController : strangers.ofBroker, on: connection)
     }
 
     /// Whether that would log in on some listener for clients. Takes milliseconds.

@@ -168,10 +168,12 @@ struct DeadLetters: Sendable {
     /// Takes the path of any produce request, so that the topic's settings apply.
     private func append(_ request: ProduceRequest, in cluster: ClusterView, _ done: @escaping Done)
     {
-        var append = ProduceAppend(request, version: Self.versions.upperBound, cluster: cluster)
+        let flat = FlatProduceRequest(request, version: Self.versions.upperBound)
+        var memo = ConnectionMemo()
+        var append = ProduceAppend(flat, correlationID: 0, cluster: cluster, &memo)
         var budget = ValidationBudget(
             .background, contentLimit: cluster.settings.maxRequestBytes, pool: DecompressionPool())
-        _ = append.run(&budget, in: world)
+        _ = append.run(&budget, in: world, &memo)
         guard let wait = append.waits.first else { return done(append.refused) }
         wait.partition.whenAcknowledged(wait.appended, done)
     }
