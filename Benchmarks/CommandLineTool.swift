@@ -8,23 +8,27 @@ enum CommandLineTool {
         TLSFetchScenario(), TLSHandshakeScenario(),
         SmallRequestsScenario(), StartupScenario(), IdleScenario(), LogAppendScenario(),
         DurableAppendScenario(),
+        CrashStartScenario(),
         RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
         BalancePlanScenario(),
         RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
+        ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario(),
         GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
         GroupConsumeScenario(), ShareScenario(), TransactionsScenario(),
         ReplicationScenario.latency, ReplicationScenario.throughput, ReplicationScenario.idle,
+        SequentialReplicationScenario(), ReplicatedTransactionsScenario(),
         FailoverScenario(), CostsScenario(),
     ]
 
     /// What a name that stands for several scenarios makes them begin with.
     private static let families = [
         "log": "logcore-", "groups": "groups-", "replication": "replication-",
+        "growth": "growth-",
     ]
 
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
-        The name `log` stands for all that begin with `logcore-`, so do `groups` and `replication`.
+        The name `log` stands for all that begin with `logcore-`, so do `groups`, `growth` and `replication`.
           --results         replace \(Results.path) with the table of this run
           --rounds N        repeat each measurement N times; the best counts (3)
           --scale X         multiply the amounts of data by X (1)

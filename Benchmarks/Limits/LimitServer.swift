@@ -17,6 +17,10 @@ enum LimitServer {
                 try BlockingSocket(port: UInt16(clamping: port))
             }
             try receive(into: try create(arguments[1]), size: numbers[0], followers)
+        case ("replica", 1...):
+            let loop = try ReplicaLoop(
+                file: try create(arguments[1]), size: numbers[0], followers: numbers.dropFirst())
+            try loop.serve(try accept())
         case ("sendfile", 2):
             try sendFile(try open(arguments[1]), total: numbers[0], piece: numbers[1])
         case ("sendfile-on-request", 2):

@@ -13,6 +13,7 @@ struct CostsScenario: Scenario {
 
     private enum Operation: String, CaseIterable {
         case produce = "a produce of 100 bytes"
+        case guardedProduce = "a produce of 100 bytes, with ACLs and quotas"
         case fetch = "a fetch of one batch"
         case commit = "a commit of one offset"
         case transaction = "a transaction of 10 records over 10 partitions"
@@ -24,6 +25,7 @@ struct CostsScenario: Scenario {
         var thresholds: [Double] {
             switch self {
             case .produce: [11_350, 2.3, 150]
+            case .guardedProduce: [14_000, 2.3, 170]
             case .fetch: [23_800, 16.6, 1650]
             case .commit: [75_000, 41, 4900]
             case .transaction: [365_000, 133, 17_500]
@@ -49,7 +51,7 @@ struct CostsScenario: Scenario {
             let without =
                 switch operation {
                 case .produce, .fetch: broker
-                case .commit, .transaction: try count(operation, 0, bench)
+                case .guardedProduce, .commit, .transaction: try count(operation, 0, bench)
                 case .append, .read, .lend: store
                 }
             let times =
@@ -98,10 +100,11 @@ struct CostsScenario: Scenario {
         _ operation: Operation, _ blocks: Int, _ tool: [String], _ directory: String,
         _ bench: Workbench
     ) throws(BenchmarkFailed) {
-        let settings = [
+        var settings = [
             "num.network.threads=1", "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=1",
         ]
+        if operation == .guardedProduce { settings += KafkaClient.guardedSettings }
         let broker = try Served(bench.spawnBroker(in: directory, settings, under: tool))
         try waitForReserve(in: directory)
         let client = KafkaClient(socket: try broker.connect())
@@ -112,6 +115,7 @@ struct CostsScenario: Scenario {
             return try broker.stop()
         }
         try client.createTopic("t", partitions: 1)
+        if operation == .guardedProduce { try client.guardWrites(to: "t") }
         let produce = KafkaClient.produceFrame(
             topic: "t", try KafkaClient.batch(bytes: 0, value: 100))
         _ = try client.produceFirst(produce)

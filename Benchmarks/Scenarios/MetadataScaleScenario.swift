@@ -19,7 +19,8 @@ struct MetadataScaleScenario: Scenario {
             for id in 1...3 { try client.registerBroker(Int32(id)) }
             let few = try Self.change(client, "few")
             let bare =
-                try Self.request(client) + 1000 / DurableAppendScenario.bareRate(bench, 1)
+                try Self.request(client) + 1000
+                / DurableAppendScenario.bareRate(bench, writers: 1, 1)
             let single = try Self.time { () throws(BenchmarkFailed) in
                 try client.createTopic("single", partitions: Self.atOnce)
             }

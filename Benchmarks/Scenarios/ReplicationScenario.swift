@@ -30,50 +30,11 @@ enum ReplicationScenario: String, Scenario {
     private func withCluster<Result>(
         _ bench: Workbench, _ body: ([Served]) throws(BenchmarkFailed) -> Result
     ) throws(BenchmarkFailed) -> Result {
-        try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-            let ports = try LimitServer.freePorts(3).enumerated()
-            let voters = ports.map { "\($0)@127.0.0.1:\($1)" }.joined(separator: ",")
-            let started = try ports.map { (id, port) throws(BenchmarkFailed) in
-                try bench.spawnBroker(
-                    in: "\(directory)/\(id)",
-                    [
-                        "node.id=\(id)", "controller.quorum.voters=\(voters)",
-                        "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
-                        "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
-                        // The leader is looked up once, and must stay.
-                        "broker.session.timeout.ms=9000",
-                    ])
-            }
-            var nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }
-            nodes.swapAt(0, try make(Self.topic, partitions: 1, on: nodes))
+        try bench.withThreeNodes { (cluster) throws(BenchmarkFailed) in
+            var nodes = cluster.nodes
+            nodes.swapAt(0, try cluster.createTopic(Self.topic, partitions: 1)[0])
             return try body(nodes)
         }
-    }
-
-    /// Returns the first partition's leader, once every node knows the topic.
-    @discardableResult
-    private func make(_ topic: String, partitions: Int, on nodes: [Served]) throws(BenchmarkFailed)
-        -> Int
-    {
-        try KafkaClient(socket: try nodes[0].connect()).createTopic(
-            topic, partitions: partitions, replicas: 3)
-        var request = MetadataRequest()
-        request.topics = nil
-        var found: [MetadataResponse.MetadataResponsePartition] = []
-        let deadline = monotonicSeconds() + 120
-        for node in nodes {
-            let client = KafkaClient(socket: try node.connect())
-            repeat {
-                if monotonicSeconds() > deadline {
-                    throw BenchmarkFailed("\(topic) is not in sync")
-                }
-                pause(milliseconds: 50)
-                found =
-                    try client.call(request, version: 9).topics.first { $0.name == topic }?
-                    .partitions ?? []
-            } while found.count(where: { $0.isrNodes.count == 3 }) < partitions
-        }
-        return Int(found[0].leaderId)
     }
 
     private func latency(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
@@ -160,7 +121,7 @@ enum ReplicationScenario: String, Scenario {
                 nodes.reduce(0) { $0 + figure($1.process) } / Double(nodes.count)
             }
             let count = bench.scaled(10_000)
-            try make("idle", partitions: count, on: nodes)
+            try ThreeNodes(nodes: nodes).createTopic("idle", partitions: count)
             pause(seconds: 5)
             let (seconds, switches) = (mean(\.processorSeconds), mean(\.voluntarySwitches))
             pause(seconds: Self.idleSeconds)

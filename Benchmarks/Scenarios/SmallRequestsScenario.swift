@@ -1,6 +1,7 @@
 internal import ApusPrimitives
 
-/// Produce requests of one record of 100 bytes each, acks=1, pipelined on one connection.
+/// Produce requests of one record of 100 bytes each, acks=1, pipelined on one connection. Once to a default broker, and
+/// once to one with ACLs and quotas.
 struct SmallRequestsScenario: Scenario {
     let name = "small-requests"
     let summary = "requests a second of broker CPU, one 100-byte record each, one connection"
@@ -10,31 +11,37 @@ struct SmallRequestsScenario: Scenario {
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         let blocks = bench.scaled(500_000) / Self.requestsABlock
-        var limit = 0.0
-        var ours = 0.0
-        var wall = 0.0
-        for _ in 0..<bench.rounds {
-            let result = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                try measure(bench, directory, blocks: blocks)
+        var figures: [Figure] = []
+        for isGuarded in [false, true] {
+            var best = (ours: 0.0, limit: 0.0, wall: 0.0)
+            for _ in 0..<bench.rounds {
+                let result = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+                    try measure(bench, directory, blocks: blocks, isGuarded: isGuarded)
+                }
+                best.ours = max(best.ours, result.ours)
+                best.limit = max(best.limit, result.limit)
+                best.wall = max(best.wall, result.wall)
             }
-            ours = max(ours, result.ours)
-            limit = max(limit, result.limit)
-            wall = max(wall, result.wall)
+            let which = isGuarded ? ", with ACLs and quotas" : ""
+            figures += [
+                Figure(
+                    what: "requests a second of CPU" + which, unit: "1/CPU s", ours: best.ours,
+                    limit: best.limit, budget: .ratioAtLeast(0.6)),
+                Figure(
+                    what: "requests a second, elapsed time" + which, unit: "1/s", ours: best.wall),
+            ]
         }
-        return [
-            Figure(
-                what: "requests a second of CPU", unit: "1/CPU s", ours: ours, limit: limit,
-                budget: .atLeast(600_000)),
-            Figure(what: "requests a second, elapsed time", unit: "1/s", ours: wall),
-        ]
+        return figures
     }
 
-    private func measure(_ bench: Workbench, _ directory: String, blocks: Int)
+    private func measure(_ bench: Workbench, _ directory: String, blocks: Int, isGuarded: Bool)
         throws(BenchmarkFailed) -> (ours: Double, limit: Double, wall: Double)
     {
-        let broker = try bench.startBroker(in: directory)
+        let broker = try bench.startBroker(
+            in: directory, isGuarded ? KafkaClient.guardedSettings : [])
         let client = KafkaClient(socket: try broker.connect())
         try client.createTopic("small", partitions: 1)
+        if isGuarded { try client.guardWrites(to: "small") }
         let frame = KafkaClient.produceFrame(
             topic: "small", try KafkaClient.batch(bytes: 0, value: 100))
         let answer = try client.produceFirst(frame)

@@ -132,29 +132,29 @@ struct TransactionProducer {
         case lookalike
     }
 
+    static let id = "benchmark"
+
     private let kind: Kind
     private let client: KafkaClient
+    private let leaders: [KafkaClient]
     private let partitions: Int32
     private let transactionalID: String?
     private var producer = RecordBatchBuilder.Producer.none
     private let value = Bytes([UInt8](repeating: 7, count: 1000))
 
+    /// - Parameters:
+    ///   - client: of the coordinator.
+    ///   - leaders: of each partition, which then gets a request of its own, as from librdkafka.
     init(
-        _ client: KafkaClient, partitions: Int, _ kind: Kind
+        _ client: KafkaClient, partitions: Int, _ kind: Kind, leaders: [KafkaClient] = []
     ) throws(BenchmarkFailed) {
         self.client = client
+        self.leaders = leaders
         self.partitions = Int32(partitions)
         self.kind = kind
-        transactionalID = kind == .idempotent || kind == .lookalike ? nil : "benchmark"
+        transactionalID = kind == .idempotent || kind == .lookalike ? nil : Self.id
         if kind == .lookalike { try client.createTopic("u", partitions: partitions + 2) }
-        if let transactionalID {
-            var find = FindCoordinatorRequest()
-            (find.key, find.keyType) = (transactionalID, 1)
-            let request = find
-            try Self.retry { () throws(BenchmarkFailed) in
-                try client.call(request, version: 2).errorCode
-            }
-        }
+        if transactionalID != nil { _ = try Self.coordinator(asking: client) }
         var begin = InitProducerIdRequest()
         (begin.transactionalId, begin.transactionTimeoutMs) = (transactionalID, 60_000)
         let request = begin
@@ -166,6 +166,18 @@ struct TransactionProducer {
         producer = .init(
             id: ProducerID(answer.producerId), epoch: ProducerEpoch(answer.producerEpoch),
             baseSequence: 0)
+    }
+
+    /// The node id of the coordinator, once there is one.
+    static func coordinator(asking client: KafkaClient) throws(BenchmarkFailed) -> Int {
+        var request = FindCoordinatorRequest()
+        (request.key, request.keyType) = (id, 1)
+        var answer = FindCoordinatorResponse()
+        try retry { [request] () throws(BenchmarkFailed) in
+            answer = try client.call(request, version: 2)
+            return answer.errorCode
+        }
+        return Int(answer.nodeId)
     }
 
     /// Asks again after errors that pass.
@@ -223,7 +235,8 @@ struct TransactionProducer {
     }
 
     private mutating func produce(_ recordsEach: Int) throws(BenchmarkFailed) {
-        try produce(try batch(recordsEach, of: value, by: producer), to: "t", partitions)
+        let batch = try batch(recordsEach, of: value, by: producer)
+        if leaders.isEmpty { try produce(batch, to: "t", partitions) } else { try scatter(batch) }
         producer.baseSequence += Int32(recordsEach)
     }
 
@@ -231,11 +244,24 @@ struct TransactionProducer {
         try produce(try batch(1, of: value.slice(0..<10), by: .none), to: "u", count)
     }
 
-    /// One request, with the batch for each of the first `count` partitions.
-    private func produce(_ batch: Bytes, to topic: String, _ count: Int32) throws(BenchmarkFailed) {
+    /// Sends a request for each partition, and then awaits the responses.
+    private func scatter(_ batch: Bytes) throws(BenchmarkFailed) {
+        for (index, leader) in zip(0..<partitions, leaders) {
+            try leader.send(
+                request(batch, to: "t", index..<index + 1), version: KafkaClient.produceVersion)
+        }
+        for leader in leaders {
+            let code = try KafkaClient.produced(try leader.socket.receiveFrame()).errorCode
+            guard code == 0 else { throw BenchmarkFailed("produce: error \(code)") }
+        }
+    }
+
+    private func request(_ batch: Bytes, to topic: String, _ indexes: Range<Int32>)
+        -> ProduceRequest
+    {
         var data = ProduceRequest.TopicProduceData()
         data.name = topic
-        data.partitionData = (0..<count).map { index in
+        data.partitionData = indexes.map { index in
             var partition = ProduceRequest.PartitionProduceData()
             (partition.index, partition.records) = (index, .bytes(batch))
             return partition
@@ -243,7 +269,12 @@ struct TransactionProducer {
         var produce = ProduceRequest()
         (produce.acks, produce.timeoutMs, produce.topicData) = (-1, 30_000, [data])
         produce.transactionalId = transactionalID
-        let (request, client) = (produce, client)
+        return produce
+    }
+
+    /// One request, with the batch for each of the first `count` partitions.
+    private func produce(_ batch: Bytes, to topic: String, _ count: Int32) throws(BenchmarkFailed) {
+        let (request, client) = (request(batch, to: topic, 0..<count), client)
         let version = kind == .secondGeneration ? 12 : KafkaClient.produceVersion
         try Self.retry { () throws(BenchmarkFailed) in
             let answer = try client.call(request, version: version)

@@ -1,0 +1,62 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Three nodes on this machine, each broker and controller.
+struct ThreeNodes {
+    /// By node id.
+    let nodes: [Served]
+
+    /// Creates a topic with three replicas. Returns each partition's leader, once every node knows the topic.
+    @discardableResult
+    func createTopic(_ topic: String, partitions: Int) throws(BenchmarkFailed) -> [Int] {
+        try KafkaClient(socket: try nodes[0].connect()).createTopic(
+            topic, partitions: partitions, replicas: 3)
+        var request = MetadataRequest()
+        request.topics = nil
+        var found: [MetadataResponse.MetadataResponsePartition] = []
+        let deadline = monotonicSeconds() + 120
+        for node in nodes {
+            let client = KafkaClient(socket: try node.connect())
+            repeat {
+                if monotonicSeconds() > deadline {
+                    throw BenchmarkFailed("\(topic) is not in sync")
+                }
+                pause(milliseconds: 50)
+                found =
+                    try client.call(request, version: 9).topics.first { $0.name == topic }?
+                    .partitions ?? []
+            } while found.count(where: { $0.isrNodes.count == 3 }) < partitions
+        }
+        return found.sorted { $0.partitionIndex < $1.partitionIndex }.map { Int($0.leaderId) }
+    }
+}
+
+extension Workbench {
+    /// Lends three nodes, with `min.insync.replicas=2`.
+    ///
+    /// - Parameters:
+    ///   - settings: more of them, by node id.
+    ///   - tool: a command that runs each node.
+    func withThreeNodes<Result>(
+        settings: (Int) -> [String] = { _ in [] }, under tool: [String] = [],
+        _ body: (ThreeNodes) throws(BenchmarkFailed) -> Result
+    ) throws(BenchmarkFailed) -> Result {
+        try withDirectory { (directory) throws(BenchmarkFailed) in
+            let ports = try LimitServer.freePorts(3).enumerated()
+            let voters = ports.map { "\($0)@127.0.0.1:\($1)" }.joined(separator: ",")
+            let started = try ports.map { (id, port) throws(BenchmarkFailed) in
+                try spawnBroker(
+                    in: "\(directory)/\(id)",
+                    [
+                        "node.id=\(id)", "controller.quorum.voters=\(voters)",
+                        "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
+                        "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
+                        // Leaders are looked up once, and must stay.
+                        "broker.session.timeout.ms=9000",
+                    ] + settings(id), under: tool)
+            }
+            let nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }
+            return try body(ThreeNodes(nodes: nodes))
+        }
+    }
+}

@@ -1,0 +1,64 @@
+internal import ApusPrimitives
+
+/// One record of 100 bytes after another, with three replicas and acks=all, beside three `ReplicaLoop`s.
+struct SequentialReplicationScenario: Scenario {
+    let name = "replication-sequential"
+    let summary = "three replicas: one record after another, beside three bare loops"
+
+    func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
+        let frame = KafkaClient.produceFrame(
+            topic: "t", acks: -1, try KafkaClient.batch(bytes: 0, value: 100))
+        let work = ReplicatedWork(bench: bench) { (cluster) throws(BenchmarkFailed) in
+            let leader = try cluster.createTopic("t", partitions: 1)[0]
+            let client = KafkaClient(socket: try cluster.nodes[leader].connect())
+            return { () throws(BenchmarkFailed) in _ = try client.produceFirst(frame) }
+        }
+        let count = bench.scaled(8000)
+        var (ours, limit) = (ReplicatedWork.Cost(), ReplicatedWork.Cost())
+        for _ in 0..<bench.rounds {
+            try bare(bench, frame, count: count, into: &limit)
+            try work.measure(count: count, into: &ours)
+        }
+        let calls = zip(
+            [("system calls", 24.0), ("those that send", 5.2)],
+            try work.systemCalls(count: bench.scaled(500)))
+        return [
+            Figure(
+                what: "one record after another, median", unit: "µs",
+                ours: ours.medianSeconds * 1e6, limit: limit.medianSeconds * 1e6,
+                budget: .ratioAtMost(1.3)),
+            Figure(
+                what: "all three nodes, for a record", unit: "CPU µs",
+                ours: ours.processorSeconds * 1e6, limit: limit.processorSeconds * 1e6,
+                budget: .ratioAtMost(1.3)),
+            Figure(what: "wake-ups", unit: "a record", ours: ours.wakeUps, limit: limit.wakeUps),
+            Figure(
+                what: "fetch rounds of both followers", unit: "a record",
+                ours: try work.requests(["Fetch"], count: bench.scaled(2000))[0],
+                budget: .atMost(2.1)),
+        ] + calls.map { Figure(what: $0.0, unit: "a record", ours: $1, budget: .atMost($0.1)) }
+    }
+
+    private func bare(
+        _ bench: Workbench, _ frame: Bytes, count: Int, into cost: inout ReplicatedWork.Cost
+    ) throws(BenchmarkFailed) {
+        try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+            func start(_ name: String, _ followers: [Served] = []) throws(BenchmarkFailed) -> Served
+            {
+                let numbers = ["\(frame.count)"] + followers.map { "\($0.port)" }
+                return try bench.startLimit(
+                    ["replica", "\(directory)/\(name)"] + numbers, in: directory)
+            }
+            let followers = [try start("first"), try start("second")]
+            let leader = try start("leader", followers)
+            let socket = try leader.connect()
+            try cost.improve(on: followers + [leader], count: count) {
+                () throws(BenchmarkFailed) in
+                try socket.send(frame)
+                // In two parts, as a Kafka client receives a length and a frame.
+                _ = try socket.receive(exactly: 4)
+                _ = try socket.receive(exactly: ReplicaLoop.replyBytes - 4)
+            }
+        }
+    }
+}
