@@ -97,7 +97,8 @@ final class ProduceHandler: Sendable {
 
     /// - Parameter delay: what the client's quotas ask for; nil on a background thread.
     private func handle(
-        _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
+        _ request: __owned FlatProduceRequest, _ call: Call<ProduceResponse>,
+        in cluster: ClusterView,
         _ memo: inout ConnectionMemo, delay: Int32?
     ) {
         guard request.acks >= -1, request.acks <= 1 else {

@@ -24,28 +24,28 @@ struct FlatProduceRequest: Sendable {
     /// Where the first topic begins.
     let topics: Int
     /// Of all topics together.
-    private(set) var batchCount = 0
-    private(set) var nameBytes = 0
+    let batchCount: Int
+    let nameBytes: Int
     /// Whether there is at most one topic, and its partitions ascend.
-    private var ascends: Bool
+    private let ascends: Bool
     private let start: Int
 
     private var isCompact: Bool { version >= 9 }
+}
 
+extension FlatProduceRequest {
     /// Takes and refuses the same bytes as `ProduceRequest`, and counts the same elements.
     ///
     /// - Precondition: `ProduceRequest` has the version.
     init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
         let compact = version >= 9
-        frame = reader.bytes
-        start = reader.position
-        self.version = version
-        transactionalID = try reader.readNullableString(compact: compact)
-        acks = try reader.readInt16()
-        timeoutMs = try reader.readInt32()
-        topicCount = try reader.readCount(compact: compact)
-        topics = reader.position
-        ascends = topicCount <= 1
+        let start = reader.position
+        let transactionalID = try reader.readNullableString(compact: compact)
+        let acks = try reader.readInt16()
+        let timeoutMs = try reader.readInt32()
+        let topicCount = try reader.readCount(compact: compact)
+        let topics = reader.position
+        var (batchCount, nameBytes, ascends) = (0, 0, topicCount <= 1)
         for _ in 0..<topicCount {
             if version < 13 {
                 nameBytes += try reader.skipName(compact)
@@ -66,6 +66,11 @@ struct FlatProduceRequest: Sendable {
             if compact { try reader.skipTaggedFields() }
         }
         if compact { try reader.skipTaggedFields() }
+        // All at once: a large struct that is filled field by field is copied when it is returned.
+        self.init(
+            frame: reader.bytes, version: version, transactionalID: transactionalID, acks: acks,
+            timeoutMs: timeoutMs, topicCount: topicCount, topics: topics, batchCount: batchCount,
+            nameBytes: nameBytes, ascends: ascends, start: start)
     }
 
     /// Copies the records.

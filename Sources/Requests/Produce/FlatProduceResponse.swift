@@ -16,7 +16,10 @@ struct FlatProduceResponse: Sendable {
     private var isCompact: Bool { version >= 9 }
 
     /// Has room for all that the request names.
-    init(to request: FlatProduceRequest, correlationID: Int32, _ memo: inout ConnectionMemo) {
+    @inline(__always)
+    init(
+        to request: borrowing FlatProduceRequest, correlationID: Int32, _ memo: inout ConnectionMemo
+    ) {
         // The most that the whole, a topic beside its name, and a partition take in any version.
         let size = 19 + 22 * request.topicCount + request.nameBytes + 36 * request.batchCount
         memory = memo.memory(bytes: size)

@@ -30,19 +30,22 @@ struct ProduceAppend: Sendable {
     private var topicPosition: Int
     /// Where the next batch begins in the frame; nil before its topic is begun.
     private var batchPosition: Int?
+}
 
+extension ProduceAppend {
+    /// Sets all fields at once, which spares every request a copy of them.
     @inline(__always)
     init(
         _ request: FlatProduceRequest, correlationID: Int32, cluster: ClusterView,
         _ memo: inout ConnectionMemo
     ) {
-        self.request = request
-        self.cluster = cluster
-        response = FlatProduceResponse(to: request, correlationID: correlationID, &memo)
-        topicPosition = request.topics
-        if request.transactionalID != nil {
-            proofs = ProduceProofs(request.decoded(), version: request.version, in: cluster)
-        }
+        let response = FlatProduceResponse(to: request, correlationID: correlationID, &memo)
+        let proofs =
+            request.transactionalID == nil
+            ? nil : ProduceProofs(request.decoded(), version: request.version, in: cluster)
+        self.init(
+            request: request, cluster: cluster, response: response, proofs: proofs,
+            topicPosition: request.topics)
     }
 
     /// The last refusal, if there was one.
