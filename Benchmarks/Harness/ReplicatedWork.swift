@@ -31,15 +31,18 @@ struct ReplicatedWork {
     }
 
     private static let warmUp = 20
-    private static let settings = ["transaction.state.log.num.partitions=1"]
     private static let strace = "/usr/bin/strace"
 
     let bench: Workbench
     /// Creates topics and connections.
     let prepare: (ThreeNodes) throws(BenchmarkFailed) -> Operation
 
+    private static func settings(of _: Int) -> [String] {
+        ["transaction.state.log.num.partitions=1"]
+    }
+
     func measure(count: Int, into cost: inout Cost) throws(BenchmarkFailed) {
-        try bench.withThreeNodes(settings: { _ in Self.settings }) {
+        try bench.withThreeNodes(settings: Self.settings) {
             (cluster) throws(BenchmarkFailed) in
             try cost.improve(on: cluster.nodes, count: count, try prepare(cluster))
         }
@@ -48,9 +51,10 @@ struct ReplicatedWork {
     /// Requests of each API for one operation, from the metrics of nodes that are started for this.
     func requests(_ apis: [String], count: Int) throws(BenchmarkFailed) -> [Double] {
         let ports = try LimitServer.freePorts(3)
-        return try bench.withThreeNodes(
-            settings: { Self.settings + ["metrics.listener=127.0.0.1:\(ports[$0])"] }
-        ) { (cluster) throws(BenchmarkFailed) in
+        func settings(of node: Int) -> [String] {
+            Self.settings(of: node) + ["metrics.listener=127.0.0.1:\(ports[node])"]
+        }
+        return try bench.withThreeNodes(settings: settings) { (cluster) throws(BenchmarkFailed) in
             try growth(in: cluster, count: count) { () throws(BenchmarkFailed) in
                 let lines = try ports.map { (port) throws(BenchmarkFailed) in
                     try Self.metrics(at: port)
@@ -72,7 +76,7 @@ struct ReplicatedWork {
             let trace = directory + "/trace"
             // With -D the node is the child, and its tracer ends with it.
             let tool = [Self.strace, "-D", "-f", "-qq", "-A", "-e", "raw=all", "-o", trace]
-            return try bench.withThreeNodes(settings: { _ in Self.settings }, under: tool) {
+            return try bench.withThreeNodes(settings: Self.settings, under: tool) {
                 (cluster) throws(BenchmarkFailed) in
                 try growth(in: cluster, count: count) { () throws(BenchmarkFailed) in
                     try Self.calls(in: trace)
