@@ -165,6 +165,33 @@ struct QuorumMachineTests {
         #expect(cuts == [Offset(10)])
     }
 
+    @Test("after a split vote, stands again without waiting for the leader that it has lost")
+    func splitVote() throws {
+        var node = Fixture(election: ElectionState(epoch: LeaderEpoch(3), leader: BrokerID(2)))
+        node.now = node.now.adding(milliseconds: 2000)
+        for isGranted in [true, false] {
+            node.step(.timePassed)
+            node.step(.electionPersisted)
+            let asked = node.effects.compactMap { effect in
+                if case .send(let id, .peer(let peer), .vote) = effect, peer.id == BrokerID(3) {
+                    id
+                } else {
+                    nil
+                }
+            }
+            let vote = QuorumAnswer(
+                epoch: node.machine.epoch, leader: nil, result: .vote(isGranted: isGranted))
+            node.step(.answered(try #require(asked.last), vote))
+        }
+        node.now = node.now.adding(milliseconds: 200)
+        node.step(.timePassed)
+        #expect(node.machine.epoch == LeaderEpoch(4))
+        guard case .prospective = node.machine.role else {
+            Issue.record("it still waits for the vote of node 2")
+            return
+        }
+    }
+
     @Test("votes once in an epoch, and for a log that is as long as its own")
     func votes() {
         var node = Fixture()

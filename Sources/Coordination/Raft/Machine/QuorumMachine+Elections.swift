@@ -53,7 +53,7 @@ extension QuorumMachine {
             .candidate(
                 .init(
                     ballot: Ballot(of: settings.replica.id),
-                    deadline: drawElectionDeadline(at: now))),
+                    deadline: drawElectionDeadline(at: now), lostLeader: knownLeader?.id)),
             in: nextEpoch, vote: settings.replica)
     }
 
@@ -69,7 +69,7 @@ extension QuorumMachine {
             stand(at: now)
             return true
         }
-        guard current.retryTime == nil, current.ballot.isLost(in: voters) else { return false }
+        guard current.retryTime == nil, current.isHopeless(in: voters) else { return false }
         lostElections += 1
         let longest = min(settings.maxElectionBackoff, 100 << Int64(min(lostElections, 10)))
         var next = current
@@ -159,7 +159,7 @@ extension QuorumMachine {
     }
 
     /// The followers of a leader that hangs time out together. If they all became candidates, the split vote
-    /// would cost an election timeout, so the lowest id goes first.
+    /// would cost another round, so the lowest id goes first.
     ///
     /// This holds for the first round only: a rival that cannot win must not keep this node from standing.
     private mutating func giveWay(to rival: BrokerID, at now: MonotonicTime) {

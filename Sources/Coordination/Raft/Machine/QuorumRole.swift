@@ -36,6 +36,15 @@ package enum QuorumRole: Sendable {
         package var deadline: MonotonicTime
         /// When to try again; nil while the election can still be won.
         var retryTime: MonotonicTime?
+        /// The leader whose silence led to this election.
+        var lostLeader: BrokerID?
+
+        /// Whether the election is lost, or split so that only the lost leader could still decide it.
+        func isHopeless(in voters: VoterSet) -> Bool {
+            var expected = ballot
+            if let lostLeader, ballot.hasRefusal { expected.count(lostLeader, isGranted: false) }
+            return expected.isLost(in: voters)
+        }
     }
 
     package struct Follower: Sendable {
@@ -124,6 +133,8 @@ struct Ballot: Sendable {
             refused.insert(voter)
         }
     }
+
+    var hasRefusal: Bool { !refused.isEmpty }
 
     func isDecided(by voter: BrokerID) -> Bool {
         granted.contains(voter) || refused.contains(voter)
