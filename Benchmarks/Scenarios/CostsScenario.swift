@@ -24,11 +24,11 @@ struct CostsScenario: Scenario {
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
             switch self {
-            case .produce: [11_350, 2.3, 150]
-            case .guardedProduce: [14_000, 2.3, 170]
-            case .fetch: [23_800, 16.6, 1650]
+            case .produce: [11_350, 1, 130]
+            case .guardedProduce: [13_200, 1, 130]
+            case .fetch: [22_600, 14, 1530]
             case .commit: [75_000, 41, 4900]
-            case .transaction: [365_000, 133, 17_500]
+            case .transaction: [358_000, 128, 16_500]
             case .append: [6480, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
             case .read: [7360, 5.1, 8800]
