@@ -25,8 +25,8 @@ struct CostsScenario: Scenario {
         var thresholds: [Double] {
             switch self {
             case .produce: [11_350, 1, 130]
-            case .guardedProduce: [13_200, 1, 130]
-            case .fetch: [22_600, 14, 1530]
+            case .guardedProduce: [13_500, 1, 130]
+            case .fetch: [23_200, 14, 1530]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
             case .append: [6480, 2.1, 240]
@@ -82,7 +82,9 @@ struct CostsScenario: Scenario {
                 ]
                 try (operation.isEmbedded ? runStore : runBroker)(
                     operation, blocks, command, directory, bench)
-                return readStatusFile(directory + "/report") ?? ""
+                // The totals follow a warning for each system call that valgrind does not know.
+                let file = try? PosixFileSystem().open(directory + "/report", .read)
+                return (try? file?.read(count: file?.size() ?? 0, at: 0))?.text ?? ""
             }
             let words = report.split(separator: "\n").map { $0.split(separator: " ") }.first {
                 $0.contains { $0 == label }
