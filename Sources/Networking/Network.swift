@@ -97,7 +97,7 @@ package protocol Connection: AnyObject, Sendable {
     /// Runs `body` on the loop when the peer sends no more or the process stops, and again when the
     /// connection is closed; neither once `slot` has its content. For whoever would go on waiting
     /// for a peer that is gone. Several for one slot run in the order of the calls. A long poll that
-    /// comes after the end hears of it in the next turn.
+    /// is registered after the connection has ended gets its call in the next turn.
     func whenEnding(_ slot: ReplySlot, _ wait: ReplyWait, _ body: @escaping @Sendable () -> Void)
 
     /// Keeps the next frame from the handler until as many calls of `unmute` have followed, so that a request

@@ -96,7 +96,7 @@ struct FetchSessionTable: Sendable {
             let count = session.partitions.count
             guard count <= countBefore || hasRoom(count) else {
                 session.partitions.close(released: &effects.released)
-                // The client begins anew with all its partitions, and is served without a session.
+                // The client then sends a full fetch, and is served without a session.
                 throw Refusal(
                     .fetchSessionIdNotFound,
                     "fetch session \(id) is closed: it grew to \(count) partitions")
