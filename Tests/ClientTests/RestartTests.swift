@@ -69,21 +69,6 @@ struct RestartTests {
 
     @Test("what a producer had under way, and what it takes meanwhile, is there once, in order")
     func producer() async throws {
-        // See "Known shortcomings" in docs/limits.md. Any other failure fails the test.
-        try await withKnownIssue(
-            "a restarted broker knows only a producer's last batch", isIntermittent: true
-        ) {
-            try await produceThroughOutages()
-        } matching: { issue in
-            guard let error = issue.error,
-                let match = "\(error)".firstMatch(of: /sent sequence number (\d+), (\d+) expected/),
-                let sent = Int(match.1), let expected = Int(match.2)
-            else { return false }
-            return sent < expected
-        }
-    }
-
-    private func produceThroughOutages() async throws {
         let broker = try TestBroker(port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             let reports = Reports()

@@ -123,6 +123,67 @@ import Testing
         }
     }
 
+    @Test(
+        "each of the last five batches is known again after a clean stop",
+        arguments: [0, 3, 700], [0, Int32.max - 6] as [Int32])
+    func lastFiveAfterRestart(recordsBetween: Int, firstSequence: Int32) throws {
+        let scene = try Scene { ($0.segmentBytes, $0.retentionMilliseconds) = (30_000, -1) }
+        func sequence(_ number: Int32) -> Int32 { (firstSequence &+ number * 2) & .max }
+        var written: [AppendResult] = []
+        do {
+            let (directory, log) = try scene.create()
+            for number: Int32 in 0..<7 {
+                written.append(try log.append(2, from: sequence(number)))
+                if recordsBetween == 0 { continue }
+                try log.append(recordsBetween, from: number * Int32(recordsBetween), by: 8)
+            }
+            try directory.close()
+        }
+        let (_, log) = try scene.reopen()
+        let end = try log.logEndOffset
+        for number: Int32 in [5, 2, 3, 4, 6] {
+            let result = try log.append(2, from: sequence(number))
+            #expect(result.duplicate && result.firstOffset == written[Int(number)].firstOffset)
+        }
+        #expect(throws: LogError.self) { try log.append(2, from: sequence(1)) }
+        #expect(throws: LogError.self) { try log.append(1, from: sequence(3)) }
+        #expect(try log.append(2, from: sequence(7)).firstOffset == end)
+    }
+
+    @Test("after a restart, a batch that this epoch never wrote is no duplicate")
+    func neverWritten() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            // The log does not know producer 8, which may therefore start anywhere.
+            try log.append(2, from: 4, by: 8)
+            try log.append(2, from: 0)
+            try log.append(3, from: 0, epoch: 1)
+            try log.append(1, from: 3, epoch: 1)
+            try directory.close()
+        }
+        let (_, log) = try scene.reopen()
+        #expect(throws: LogError.self) { try log.append(2, from: 2, by: 8) }
+        #expect(throws: LogError.self) { try log.append(2, from: 0, epoch: 1) }
+        #expect(try log.append(3, from: 0, epoch: 1).firstOffset == Offset(4))
+        #expect(try log.logEndOffset == Offset(8))
+    }
+
+    @Test("the search for a retried batch gives up far behind the producer's last one")
+    func boundedSearch() throws {
+        let scene = try Scene()
+        do {
+            let (directory, log) = try scene.create()
+            try log.append(1, from: 0)
+            for sequence: Int32 in 0..<18_000 { try log.append(1, from: sequence, by: 8) }
+            try log.append(1, from: 1)
+            try directory.close()
+        }
+        let (_, log) = try scene.reopen()
+        #expect(throws: LogError.self) { try log.append(1, from: 0) }
+        #expect(try log.append(1, from: 1).duplicate)
+    }
+
     @Test("a batch sent again after a restart is known again, however old its timestamps are")
     func oldTimestamps() throws {
         for isClean in [true, false] {

@@ -102,7 +102,7 @@ extension LogContents {
 
     /// Walks over a leader's batches before anything is changed. Returns the batch that one of them
     /// repeats.
-    private func check(
+    private mutating func check(
         _ bytes: Bytes, _ summary: inout AppendSummary, _ configuration: LogConfiguration
     ) throws(LogError) -> ProducerEntry.Batch? {
         // Producers as they would be after the batches already looked at. Stays empty, and costs
@@ -142,7 +142,7 @@ extension LogContents {
     /// Asks the batch's producer, as it would be after those already looked at, whether it may be
     /// appended; returns the batch that it repeats. Where more batches follow (`staging`), what it
     /// changes is kept in `staged`.
-    private func check(
+    private mutating func check(
         _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp, staging: Bool,
         _ staged: inout [ProducerID: ProducerEntry]
     ) throws(LogError) -> ProducerEntry.Batch? {
@@ -152,7 +152,12 @@ extension LogContents {
             switch marker.map({ known.judge($0, header) }) ?? known.judge(header) {
             case .accept: break
             case .duplicate(let batch): return batch
-            case .refuse(let error): throw error
+            case .refuse(let error):
+                guard case .outOfOrderSequence = error, header.producerEpoch == known.epoch,
+                    try recoverEarlierBatches(of: id, backTo: header.baseSequence),
+                    case .duplicate(let batch)? = producers.entries[id]?.judge(header)
+                else { throw error }
+                return batch
             }
         }
         if marker == nil, header.attributes.isTransactional, known?.transactionStart == nil,

@@ -36,6 +36,8 @@ struct ProducerEntry: Sendable, Equatable {
     var transactionStart: Offset?
     /// Oldest first, at most five.
     var batches: [Batch] = []
+    /// `batches` starts with the one that a snapshot held, or with earlier ones, and the log may have more before them.
+    var isFromSnapshot = false
 
     var lastSequence: Int32 { batches.last?.lastSequence ?? -1 }
 
@@ -118,10 +120,23 @@ struct ProducerEntry: Sendable, Equatable {
     private mutating func remember(_ header: RecordBatchHeader) {
         if batches.count == Self.remembered { batches.removeFirst() }
         if batches.isEmpty { batches.reserveCapacity(Self.remembered) }
-        batches.append(
-            Batch(
-                lastSequence: header.lastSequence, lastOffset: header.lastOffset,
-                offsetDelta: header.lastOffsetDelta, timestamp: header.maxTimestamp))
+        batches.append(Batch(header))
+    }
+
+    /// Whether a batch that starts at `sequence` may be one of the last five, although `batches` does not have it.
+    func mayLackBatch(at sequence: Int32) -> Bool {
+        guard isFromSnapshot, batches.count < Self.remembered, let oldest = batches.first else {
+            return false
+        }
+        // Sequence numbers wrap around, so half of them count as behind.
+        let behind = (oldest.firstSequence &- sequence) & .max
+        return behind > 0 && behind <= .max / 2
+    }
+
+    /// Takes note of the producer's batch that precedes `batches` in the log.
+    mutating func noteEarlier(_ header: RecordBatchHeader) {
+        if header.producerEpoch != epoch { isFromSnapshot = false }
+        if isFromSnapshot, batches.count < Self.remembered { batches.insert(Batch(header), at: 0) }
     }
 
     /// Takes note of the batch that ends the producer's transaction; `marker` is nil where
@@ -143,5 +158,14 @@ struct ProducerEntry: Sendable, Equatable {
         if newEpoch == epoch { return }
         epoch = newEpoch
         batches.removeAll(keepingCapacity: true)
+        isFromSnapshot = false
+    }
+}
+
+extension ProducerEntry.Batch {
+    fileprivate init(_ header: RecordBatchHeader) {
+        self.init(
+            lastSequence: header.lastSequence, lastOffset: header.lastOffset,
+            offsetDelta: header.lastOffsetDelta, timestamp: header.maxTimestamp)
     }
 }

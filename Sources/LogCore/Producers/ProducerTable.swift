@@ -53,9 +53,16 @@ struct ProducerTable: Sendable {
         for (id, var entry) in producers.sorted(by: { $0.1.recency < $1.1.recency }) {
             makeRoom(for: id)
             entry.lastHeard = now
+            entry.isFromSnapshot = true
             entries[id] = entry
             if let start = entry.transactionStart { transactions.begin(id, at: start) }
         }
+    }
+
+    /// Keeps what a search for a producer's earlier batches has found.
+    mutating func replaceBatches(of id: ProducerID, with entry: ProducerEntry) {
+        entries[id]?.batches = entry.batches
+        entries[id]?.isFromSnapshot = entry.isFromSnapshot
     }
 
     /// There are few producers, here and in the newest snapshot.

@@ -254,11 +254,10 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
     }
 
     /// The broker does not know what came before. That is so after a batch that was refused; after a
-    /// loss of power that took what the broker knew of this producer; as with Kafka, after a
-    /// restart with several batches unanswered: of a producer only the last batch survives in a
-    /// snapshot, so an earlier one that comes again is not known as a repeat; and where a later batch
-    /// got in first, see `checkOrder`, and its answer was lost. Whoever goes on then, with a new
-    /// identity, repeats records.
+    /// loss of power that took what the broker knew of this producer; after a restart with several
+    /// batches unanswered, if the earlier ones have been deleted: a snapshot holds only the last
+    /// one; and where a later batch got in first, see `checkOrder`, and its answer was lost. Whoever
+    /// goes on then, with a new identity, repeats records.
     private func refusedSequence(_ index: Int, _ code: Int16) {
         if index > 0 || mustRepeat { return repeatLater(index) }
         let wasForgotten = history.mayHaveLost && identityEra < history.era
@@ -266,7 +265,7 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
         let mayBeOvertaken = batch.isOvertaken || !isKnown
         let mayBeRepeat =
             settings.depth > 1 && batch.isRepeated
-            && (mayBeOvertaken || judge.starts > batch.sentAtStart)
+            && (mayBeOvertaken || judge.starts > batch.sentAtStart && history.start.limit > 0)
         judge.require(
             wasForgotten || mayBeRepeat,
             "producer \(number): error \(code) for sequence "

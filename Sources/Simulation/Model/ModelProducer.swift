@@ -8,6 +8,8 @@ struct ModelProducer {
         let sequence: Int32
         let count: Int
         let first: Int64
+        /// A snapshot has left it out, so it is known again only while the log has it.
+        var isOnlyInLog = false
     }
 
     let id: Int64
@@ -50,5 +52,7 @@ struct ModelProducer {
     }
 
     /// A snapshot holds no more than the last batch's numbers, as Kafka's format has it.
-    mutating func forgetAllButLast() { recent = recent.suffix(1) }
+    mutating func noteSnapshot() {
+        for index in recent.indices.dropLast() { recent[index].isOnlyInLog = true }
+    }
 }

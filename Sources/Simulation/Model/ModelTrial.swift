@@ -32,7 +32,7 @@ struct ModelTrial {
     mutating func attach(_ log: Log) {
         self.log = log
         log.configuration = configuration
-        for index in producers.indices { producers[index].forgetAllButLast() }
+        for index in producers.indices { producers[index].noteSnapshot() }
     }
 
     // MARK: Appending
@@ -110,6 +110,7 @@ struct ModelTrial {
         let producer = producers[random.below(producers.count)]
         guard !producer.recent.isEmpty else { return "repeat nothing" }
         let sent = producer.recent[random.below(producer.recent.count)]
+        if sent.isOnlyInLog, isCompacted || sent.first < model.start { return "repeat nothing" }
         let what = "repeat batch \(sent.sequence) of producer \(producer.id)"
         let records = (0..<sent.count).map {
             ModelRecord(offset: Int64($0), timestamp: 0, key: "again", value: "again")
