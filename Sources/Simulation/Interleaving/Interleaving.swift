@@ -26,6 +26,8 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     private var lastPlace = 0
     /// The thread that pauses for a time. Others may wait until it is over.
     private var paused: SimulatedThread?
+    /// Of the job that runs, as long as it has not slept.
+    private var stall: PausePlan.Stall?
     /// Until then the process has used up its share of pauses.
     private var nextPause = MonotonicTime(nanoseconds: 0)
 
@@ -37,12 +39,15 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     }
 
     /// See `Lifetime.perform`.
-    func perform(_ body: () -> Void, then continuation: @escaping Agenda.Job) -> MonotonicTime? {
+    func perform(
+        in lane: BackgroundLane?, _ body: () -> Void, then continuation: @escaping Agenda.Job
+    ) -> MonotonicTime? {
         let held = HeldLocks.current
         (held.scheduler, self.continuation, lastPlace) = (self, continuation, 0)
+        stall = lane.flatMap(plan.stall)
         agenda.clock.beginOwnTime()
         body()
-        held.scheduler = nil
+        (held.scheduler, stall) = (nil, nil)
         if agenda.clock.sleeper != nil { return nil }
         self.continuation = nil
         return agenda.clock.endOwnTime()
@@ -59,6 +64,7 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     /// Runs `sleep`, during which the calling thread keeps its locks.
     func whileAsleep(_ thread: SimulatedThread, _ sleep: () -> Void) {
         let place = lastPlace
+        stall = nil
         sleepers.append(Sleeper(thread: thread, locks: HeldLocks.current.locks))
         sleep()
         sleepers.removeAll { $0.thread === thread }
@@ -104,7 +110,10 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         lastPlace = place
         guard let lifetime, !lifetime.isOver else { return }
         let now = agenda.now
-        if let other = paused {
+        if let length = dueStall() {
+            plan.trace?(.debug, "\(name): a job stalls for \(length) µs before \(what())")
+            runningThread().sleep(until: now.adding(microseconds: length))
+        } else if let other = paused {
             guard let limit = plan.overlap(at: edge) else { return }
             plan.trace?(.debug, "\(name): a thread lets the paused one end before \(what())")
             let end = now.adding(microseconds: limit)
@@ -119,6 +128,13 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
             thread.sleep(until: now.adding(microseconds: length))
             paused = nil
         }
+    }
+
+    /// The microseconds for which the running job stalls here, if it does.
+    private func dueStall() -> Int64? {
+        guard let steps = stall?.steps, HeldLocks.current.locks.isEmpty else { return nil }
+        stall?.steps -= 1
+        return steps == 0 ? stall.take()?.microseconds : nil
     }
 
     /// The caller as a thread that can sleep.

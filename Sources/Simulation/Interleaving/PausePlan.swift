@@ -6,6 +6,8 @@ internal import ApusPrimitives
 /// every produce and fetch, so a *place* is chosen less often the more often it has been reached. Then a truncation
 /// gets about as many pauses as an append. Each seed also favours a few places, where it pauses more and longer.
 ///
+/// In half of the seeds, a job of the `loading` lane, such as a truncation, may also *stall* for long enough that leaders change.
+///
 /// `@unchecked Sendable`: the variables are touched by the one thread that runs.
 final class PausePlan: @unchecked Sendable {
     let sabotage: Sabotage
@@ -16,6 +18,7 @@ final class PausePlan: @unchecked Sendable {
     private(set) var pauseCount = 0
 
     private var random: SeededRandom
+    private var stallRandom: SeededRandom
     private let salt: UInt64
     /// By the hash of a place: how often it was reached, and how often while another thread paused.
     private var visits = [Int](repeating: 0, count: places)
@@ -25,11 +28,30 @@ final class PausePlan: @unchecked Sendable {
     private static let favouriteOneIn: UInt64 = 16
     /// In microseconds.
     private static let lengths: [ClosedRange<Int64>] = [50...2000, 2000...20_000, 20_000...300_000]
+    private static let stallLengths: ClosedRange<Int64> = 100_000...1_200_000
 
     init(seed: UInt64, sabotage: Sabotage, judge: Judge, trace: (any LogSink)?) {
         (self.sabotage, self.judge, self.trace) = (sabotage, judge, trace)
         random = SeededRandom(seed: seed)
         salt = random.next()
+        stallRandom = SeededRandom(seed: salt)
+    }
+
+    struct Stall {
+        /// How often the job first goes on where it holds no lock.
+        var steps: Int
+        let microseconds: Int64
+    }
+
+    /// Where a job of this lane that begins now stalls; nil if it does not.
+    func stall(in lane: BackgroundLane) -> Stall? {
+        guard lane == .loading, !isGentle, salt.isMultiple(of: 2), stallRandom.chance(3) else {
+            return nil
+        }
+        return Stall(
+            steps: 1 + stallRandom.below(5),
+            microseconds: Self.stallLengths.lowerBound
+                + Int64(stallRandom.below(Self.stallLengths.count)))
     }
 
     /// Microseconds for which a thread pauses at this place; nil if it goes on.

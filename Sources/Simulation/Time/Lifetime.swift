@@ -27,11 +27,14 @@ package final class Lifetime: Sendable {
     ///
     /// If it sleeps in the middle, the result is nil and the caller must return at once. The agenda then calls
     /// `continuation` at its end.
+    ///
+    /// - Parameter lane: nil for a turn.
     func perform(
-        on clock: SimulatedClock, _ body: () -> Void, ifItSleeps continuation: @escaping Agenda.Job
+        on clock: SimulatedClock, in lane: BackgroundLane? = nil, _ body: () -> Void,
+        ifItSleeps continuation: @escaping Agenda.Job
     ) -> MonotonicTime? {
         guard let interleaving else { return clock.onOwnTime(body) }
-        return interleaving.perform(body, then: continuation)
+        return interleaving.perform(in: lane, body, then: continuation)
     }
 
     package func end() {

@@ -69,23 +69,25 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         if lifetime.diskHang.isActive, ![.producing, .requests, .lookup].contains(lane) {
             return lifetime.diskHang.wait { [self] in begin(job, of: lane, index) }
         }
-        if lane == .cleaning { beginInParts(job, index) } else { run(job, index) }
+        if lane == .cleaning { beginInParts(job, index) } else { run(job, of: lane, index) }
     }
 
-    private func run(_ job: @escaping Agenda.Job, _ lane: Int) {
+    private func run(_ job: @escaping Agenda.Job, of lane: BackgroundLane, _ index: Int) {
         if let time = lifetime.resumption(at: agenda.now) {
-            agenda.at(time) { [self] in run(job, lane) }
+            agenda.at(time) { [self] in run(job, of: lane, index) }
             return
         }
-        let end = lifetime.perform(on: agenda.clock) {
+        let end = lifetime.perform(on: agenda.clock, in: lane) {
             if !lifetime.hasEnded { job() }
         } ifItSleeps: { [self] in
-            ended(lane)
+            ended(index)
         }
         guard let end else { return }
-        if lifetime.diskHang.takeStall() { return lifetime.diskHang.wait { [self] in ended(lane) } }
+        if lifetime.diskHang.takeStall() {
+            return lifetime.diskHang.wait { [self] in ended(index) }
+        }
         agenda.at(min(end, agenda.now.adding(milliseconds: Self.longestJob))) { [self] in
-            ended(lane)
+            ended(index)
         }
     }
 
