@@ -1,4 +1,5 @@
 import ApusPrimitives
+import Glibc
 import Synchronization
 import Testing
 
@@ -155,6 +156,45 @@ import Testing
                 if number == step { throw error }
             }
         }
+    }
+
+    @Test("with no descriptor to sync a log's directory, only the flush fails")
+    func flushWithoutDescriptor() throws {
+        let scene = try scene(hasVolume: false)
+        let (directory, log) = try scene.create()
+        // The flush renames the leader epoch checkpoint, so it has to sync the directory.
+        try log.append("a")
+        scene.faults.plan.withLock { $0.directorySyncError = EMFILE }
+        // The second flush renames nothing, but the directory is still not synced.
+        for _ in 0..<2 {
+            let error = logError { try log.flush() }
+            guard case .io(let cause)? = error, cause.isOutOfDescriptors else {
+                Issue.record("\(String(describing: error))")
+                return
+            }
+        }
+        #expect(!directory.isOffline)
+        #expect(try log.recoveryPoint == Offset(0))
+        scene.faults.plan.withLock { $0.directorySyncError = nil }
+        try log.flush()
+        #expect(try log.recoveryPoint == Offset(1))
+    }
+
+    @Test(
+        "a failed sync of a new log takes the log directory offline, unless descriptors ran out",
+        arguments: [ENOSPC, EMFILE] as [CInt])
+    func failedSyncOfNewLog(code: CInt) throws {
+        let scene = try scene(hasVolume: false)
+        let directory = try scene.open()
+        scene.faults.plan.withLock { $0.directorySyncError = code }
+        _ = logError {
+            _ = try directory.createLog(
+                scene.partition, topicID: TopicID(high: 1, low: 2),
+                configuration: scene.configuration)
+        }
+        let expected: CInt? = code == EMFILE ? nil : code
+        #expect(directory.failure?.code == expected)
+        #expect(directory.log(scene.partition) == nil)
     }
 
     @Test(

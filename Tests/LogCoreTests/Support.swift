@@ -237,6 +237,8 @@ final class Faults: Sendable {
         /// A name that is not there yet takes a block that the disk does not have.
         var hasNoRoomForNames = false
         var syncFails = false
+        /// The error number with which every sync of a directory fails.
+        var directorySyncError: CInt?
         var writeFails = false
         /// Opens that fail because the process has no descriptor left.
         var refusedOpens = 0
@@ -324,6 +326,9 @@ struct FaultyFileSystem: FileSystem {
     func removeDirectory(_ path: String) throws(FileError) { try inner.removeDirectory(path) }
     func synchronizeDirectory(_ path: String) throws(FileError) {
         try faults.sync(path)
+        if let code = faults.plan.withLock({ $0.directorySyncError }) {
+            throw FileError(operation: "sync", path: path, code: code)
+        }
         // One that is gone cannot be synced.
         _ = try inner.list(path)
     }
