@@ -18,6 +18,7 @@ private final class SessionScene {
     let sessions = FetchSessions(limit: 9) { _, _ in }
     let client: TestClient
     private let fixture: HandlerFixture
+    private let view: CurrentView
     private var id: Int32 = 0
     private var epoch: Int32 = 0
 
@@ -27,6 +28,7 @@ private final class SessionScene {
         for (name, one) in zip(Self.names, lone) { replicas.partitions[name] = [one.partition] }
         let view = CurrentView(
             ClusterView(image: lone[0].image, settings: lone[0].settings, replicas: replicas))
+        self.view = view
         let polls = LongPolls(view)
         let followers = FollowerSessions(
             view: view, longPolls: polls, world: world, limit: 0, maxBytes: 1000
@@ -74,6 +76,14 @@ private final class SessionScene {
         _ = try lone[index].partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
     }
 
+    /// Deletes all topics as a broker does: it publishes the new view, then retires the partitions.
+    func deleteTopics() {
+        view.publish(
+            ClusterView(image: lone[0].image, settings: lone[0].settings, replicas: LocalReplicas())
+        )
+        for one in lone { one.partition.step(.retired(isDeleted: true)) }
+    }
+
     var waiterCounts: [Int] { lone.map { $0.partition.withState { $0.consumers.all.count } } }
 }
 
@@ -114,6 +124,17 @@ struct QuietPartitionTests {
         #expect(codes == [ErrorCode.notLeaderOrFollower.rawValue])
     }
 
+    @Test("deleting all topics of the session ends the wait")
+    func deletedTopicsEndWait() throws {
+        let scene = try SessionScene()
+        _ = try scene.open()
+        let correlation = try scene.poll()
+        scene.deleteTopics()
+        let codes = try scene.receive(correlation).responses.map { $0.partitions[0].errorCode }
+        let unknown = ErrorCode.unknownTopicOrPartition.rawValue
+        #expect(codes == [unknown, unknown, unknown])
+    }
+
     @Test("a newer request of the session ends the wait of an older one")
     func superseded() throws {
         let scene = try SessionScene()
@@ -141,6 +162,33 @@ struct QuietPartitionTests {
         close.sessionEpoch = -1
         _ = try scene.client.call(close, version: 12)
         #expect(scene.waiterCounts == [0, 0, 0])
+    }
+
+    @Test("a session that forgets most of its quiet partitions frees their memory")
+    func shrinkingSession() throws {
+        let lone = try LonePartition()
+        let targets = (0..<1000 as Range<Int32>).map { number in
+            FetchTarget(
+                topic: "t", topicID: .zero, partition: number, fetchOffset: Offset(0), maxBytes: 1,
+                currentLeaderEpoch: -1)
+        }
+        var watched: [Int: QuietPartition] = [:]
+        for (index, target) in targets.enumerated() {
+            let watch = QuietWatch(session: 1, target.identity) { _ in }
+            watched[index] = QuietPartition(target, of: lone.partition, watch: watch)
+        }
+        var partitions = SessionPartitions(targets)
+        var released: [QuietPartition] = []
+        partitions.finish(
+            sent: targets, hadData: targets.map { _ in false }, watched: watched,
+            released: &released)
+        partitions.update(changed: [], forgotten: Array(targets.dropFirst()), released: &released)
+        // The dictionary is private, and only its capacity shows the memory that it holds.
+        let stored = Mirror(reflecting: partitions).descendant("quiet")
+        let found = stored as? [FetchTarget.Identity: QuietPartition]
+        let quiet = try #require(found)
+        #expect(quiet.values.map(\.target.partition) == [0])
+        #expect(quiet.capacity < 100)
     }
 
     @Test("deleted records and the number of fetches are reported for a quiet partition")
