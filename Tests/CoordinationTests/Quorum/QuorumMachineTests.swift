@@ -165,15 +165,21 @@ struct QuorumMachineTests {
         #expect(cuts == [Offset(10)])
     }
 
-    @Test("after a split vote, stands again without waiting for the leader that it has lost")
-    func splitVote() throws {
+    @Test(
+        "after a refusal, waits for the former leader's vote only if it has granted a pre-vote",
+        arguments: [2, 3] as [Int32])
+    func splitVote(preVoter: Int32) throws {
         var node = Fixture(election: ElectionState(epoch: LeaderEpoch(3), leader: BrokerID(2)))
         node.now = node.now.adding(milliseconds: 2000)
+        node.step(.timePassed)
+        // The leader left a fetch without a response, so it is asked only after the retry backoff.
+        node.now = node.now.adding(milliseconds: 20)
         for isGranted in [true, false] {
             node.step(.timePassed)
             node.step(.electionPersisted)
+            let voter = BrokerID(isGranted ? preVoter : 3)
             let asked = node.effects.compactMap { effect in
-                if case .send(let id, .peer(let peer), .vote) = effect, peer.id == BrokerID(3) {
+                if case .send(let id, .peer(let peer), .vote) = effect, peer.id == voter {
                     id
                 } else {
                     nil
@@ -186,10 +192,8 @@ struct QuorumMachineTests {
         node.now = node.now.adding(milliseconds: 200)
         node.step(.timePassed)
         #expect(node.machine.epoch == LeaderEpoch(4))
-        guard case .prospective = node.machine.role else {
-            Issue.record("it still waits for the vote of node 2")
-            return
-        }
+        let isWaiting = if case .candidate = node.machine.role { true } else { false }
+        #expect(isWaiting == (preVoter == 2))
     }
 
     @Test("votes once in an epoch, and for a log that is as long as its own")

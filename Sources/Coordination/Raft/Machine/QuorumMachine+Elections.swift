@@ -18,7 +18,7 @@ extension QuorumMachine {
             stand(at: now)
         case .prospective(let current):
             if current.ballot.isWon(in: voters) {
-                becomeCandidate(at: now)
+                becomeCandidate(after: current.ballot, at: now)
             } else if current.ballot.isLost(in: voters) || now >= current.deadline {
                 // The leader that seemed lost may be alive after all.
                 let deadline = drawSearchDeadline(at: now)
@@ -48,12 +48,14 @@ extension QuorumMachine {
                     deadline: drawElectionDeadline(at: now))))
     }
 
-    private mutating func becomeCandidate(at now: MonotonicTime) {
+    private mutating func becomeCandidate(after preVotes: Ballot, at now: MonotonicTime) {
+        // A former leader that has granted a pre-vote is alive, and its vote is worth waiting for.
+        let lostLeader = knownLeader.flatMap { preVotes.granted.contains($0.id) ? nil : $0.id }
         become(
             .candidate(
                 .init(
                     ballot: Ballot(of: settings.replica.id),
-                    deadline: drawElectionDeadline(at: now), lostLeader: knownLeader?.id)),
+                    deadline: drawElectionDeadline(at: now), lostLeader: lostLeader)),
             in: nextEpoch, vote: settings.replica)
     }
 
@@ -120,12 +122,12 @@ extension QuorumMachine {
 
     /// A voter that does not know pre-votes cannot be asked, so the election begins without.
     mutating func skipPreVote(of voter: BrokerID, at now: MonotonicTime) {
-        guard case .prospective = role, canStand else { return }
+        guard case .prospective(let current) = role, canStand else { return }
         if let searchStart, now < searchStart.adding(milliseconds: settings.electionTimeout) {
             // Too early after the start: there may be a leader, whom an election would depose.
             return countVote(of: voter, isGranted: false, isPreVote: true, at: now)
         }
-        becomeCandidate(at: now)
+        becomeCandidate(after: current.ballot, at: now)
     }
 
     mutating func answerVote(
