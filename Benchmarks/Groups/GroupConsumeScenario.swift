@@ -16,7 +16,9 @@ struct GroupConsumeScenario: Scenario {
         let total = bench.scaled(1 << 30)
         for size in [16 << 10, 64 << 10] {
             let (ours, limit) = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
-                let broker = try bench.startBroker(in: directory)
+                // The delay lets all members join the first generation.
+                let broker = try bench.startBroker(
+                    in: directory, ["group.initial.rebalance.delay.ms=3000"])
                 let settled = try SettledGroups<ClassicMember>(
                     broker, members: Self.members, groups: 1, topic: Self.topic)
                 var end: Int64 = 0
