@@ -26,8 +26,8 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     private var lastPlace = 0
     /// The thread that pauses for a time. Others may wait until it is over.
     private var paused: SimulatedThread?
-    /// Of the job that runs, as long as it has not slept.
-    private var stall: PausePlan.Stall?
+    /// Whether the job that runs may stall. One that has slept does not.
+    private var mayStall = false
     /// Until then the process has used up its share of pauses.
     private var nextPause = MonotonicTime(nanoseconds: 0)
 
@@ -44,10 +44,10 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     ) -> MonotonicTime? {
         let held = HeldLocks.current
         (held.scheduler, self.continuation, lastPlace) = (self, continuation, 0)
-        stall = lane.flatMap(plan.stall)
+        mayStall = lane.map(plan.mayStall) ?? false
         agenda.clock.beginOwnTime()
         body()
-        (held.scheduler, stall) = (nil, nil)
+        (held.scheduler, mayStall) = (nil, false)
         if agenda.clock.sleeper != nil { return nil }
         self.continuation = nil
         return agenda.clock.endOwnTime()
@@ -64,7 +64,7 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     /// Runs `sleep`, during which the calling thread keeps its locks.
     func whileAsleep(_ thread: SimulatedThread, _ sleep: () -> Void) {
         let place = lastPlace
-        stall = nil
+        mayStall = false
         sleepers.append(Sleeper(thread: thread, locks: HeldLocks.current.locks))
         sleep()
         sleepers.removeAll { $0.thread === thread }
@@ -110,7 +110,9 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         lastPlace = place
         guard let lifetime, !lifetime.isOver else { return }
         let now = agenda.now
-        if let length = dueStall() {
+        if mayStall, HeldLocks.current.locks.isEmpty,
+            let length = plan.stall(at: edge, of: name, now: now)
+        {
             plan.trace?(.debug, "\(name): a job stalls for \(length) µs before \(what())")
             runningThread().sleep(until: now.adding(microseconds: length))
         } else if let other = paused {
@@ -128,13 +130,6 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
             thread.sleep(until: now.adding(microseconds: length))
             paused = nil
         }
-    }
-
-    /// The microseconds for which the running job stalls here, if it does.
-    private func dueStall() -> Int64? {
-        guard let steps = stall?.steps, HeldLocks.current.locks.isEmpty else { return nil }
-        stall?.steps -= 1
-        return steps == 0 ? stall.take()?.microseconds : nil
     }
 
     /// The caller as a thread that can sleep.

@@ -16,6 +16,7 @@ final class PausePlan: @unchecked Sendable {
     /// While set, pauses are too short to break a promise about time.
     var isGentle = true
     private(set) var pauseCount = 0
+    private(set) var lastStall: (process: String, end: MonotonicTime)?
 
     private var random: SeededRandom
     private var stallRandom: SeededRandom
@@ -23,12 +24,14 @@ final class PausePlan: @unchecked Sendable {
     /// By the hash of a place: how often it was reached, and how often while another thread paused.
     private var visits = [Int](repeating: 0, count: places)
     private var overlaps = [Int](repeating: 0, count: places)
+    /// How often a job that may stall has reached it.
+    private var stallVisits = [Int](repeating: 0, count: places)
 
     private static let places = 4093
     private static let favouriteOneIn: UInt64 = 16
     /// In microseconds.
     private static let lengths: [ClosedRange<Int64>] = [50...2000, 2000...20_000, 20_000...300_000]
-    private static let stallLengths: ClosedRange<Int64> = 100_000...1_200_000
+    private static let stallLengths: ClosedRange<Int64> = 300_000...1_200_000
 
     init(seed: UInt64, sabotage: Sabotage, judge: Judge, trace: (any LogSink)?) {
         (self.sabotage, self.judge, self.trace) = (sabotage, judge, trace)
@@ -37,21 +40,19 @@ final class PausePlan: @unchecked Sendable {
         stallRandom = SeededRandom(seed: salt)
     }
 
-    struct Stall {
-        /// How often the job first goes on where it holds no lock.
-        var steps: Int
-        let microseconds: Int64
+    func mayStall(in lane: BackgroundLane) -> Bool {
+        lane == .loading && !isGentle && salt.isMultiple(of: 2)
     }
 
-    /// Where a job of this lane that begins now stalls; nil if it does not.
-    func stall(in lane: BackgroundLane) -> Stall? {
-        guard lane == .loading, !isGentle, salt.isMultiple(of: 2), stallRandom.chance(3) else {
-            return nil
-        }
-        return Stall(
-            steps: 1 + stallRandom.below(5),
-            microseconds: Self.stallLengths.lowerBound
-                + Int64(stallRandom.below(Self.stallLengths.count)))
+    /// Microseconds for which a job of this process stalls at this place; nil if it goes on.
+    func stall(at place: Int, of process: String, now: MonotonicTime) -> Int64? {
+        let slot = Self.slot(place)
+        stallVisits[slot] += 1
+        guard stallRandom.chance(3 + stallVisits[slot]) else { return nil }
+        let length =
+            Self.stallLengths.lowerBound + Int64(stallRandom.below(Self.stallLengths.count))
+        lastStall = (process, now.adding(microseconds: length))
+        return length
     }
 
     /// Microseconds for which a thread pauses at this place; nil if it goes on.

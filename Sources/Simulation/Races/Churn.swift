@@ -3,7 +3,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// Makes the events frequent that races need: it changes leaders, moves replicas between log directories, and holds
-/// responses between nodes back until a leader has changed. It checks nothing.
+/// responses between nodes back until a leader has changed. It prefers a node whose job stalls. It checks nothing.
 ///
 /// `@unchecked Sendable`: see `SideClient`.
 final class Churn: SideClient, @unchecked Sendable {
@@ -22,12 +22,13 @@ final class Churn: SideClient, @unchecked Sendable {
     }
 
     override func step() {
-        let node = Int32(1 + random.below(scene.nodes.count))
+        let stalled = stalledNode
+        let node = stalled ?? Int32(1 + random.below(scene.nodes.count))
         guard let topic = scene.nodes.image?.topic(named: topics[random.below(topics.count)]) else {
             return stepLater()
         }
         let all = Array(topic.partitions)
-        let chosen = random.chance(2) ? all : [all[random.below(all.count)]]
+        let chosen = stalled != nil || random.chance(2) ? all : [all[random.below(all.count)]]
         if scene.directories.count > 1, random.chance(4) {
             return move(chosen, of: topic.name, on: node)
         }
@@ -35,6 +36,12 @@ final class Churn: SideClient, @unchecked Sendable {
         let complete = chosen.filter { $0.replicas.count == scene.nodes.count }
         if complete.isEmpty { return stepLater() }
         prefer(node, for: complete.map(\.index.rawValue), of: topic.name)
+    }
+
+    /// The node on which a job stalls now.
+    private var stalledNode: Int32? {
+        guard let stall = scene.pauses?.lastStall, stall.end > scene.agenda.now else { return nil }
+        return scene.nodes.first { $0.host == stall.process }.map { Int32($0.id) }
     }
 
     private func prefer(_ node: Int32, for partitions: [Int32], of topic: String) {
