@@ -109,13 +109,13 @@ struct DirectoryRecovery {
 
 /// Counts what several threads have done, and shows it one at a time.
 private final class ProgressCounter: Sendable {
-    private let progress: Mutex<RecoveryReport.Progress>
+    private let progress: Guarded<RecoveryReport.Progress>
     private let showProgress: @Sendable (RecoveryReport.Progress) -> Void
 
     init(
         logs: Int, bytes: Int, _ showProgress: @escaping @Sendable (RecoveryReport.Progress) -> Void
     ) {
-        progress = Mutex(RecoveryReport.Progress(logCount: logs, byteCount: bytes))
+        progress = Guarded(RecoveryReport.Progress(logCount: logs, byteCount: bytes), rank: .branch)
         self.showProgress = showProgress
     }
 
