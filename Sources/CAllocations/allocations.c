@@ -7,8 +7,8 @@ uint64_t apus_large_allocations(void) { return large_bytes; }
 
 void apus_set_large_allocations(uint64_t bytes) { large_bytes = bytes; }
 
-// Without this library nothing is counted.
-#ifdef __GLIBC__
+// Nothing is counted without glibc, or under a sanitizer, which needs its own malloc.
+#if defined(__GLIBC__) && !__has_feature(thread_sanitizer) && !__has_feature(address_sanitizer)
 void *__libc_malloc(size_t size);
 
 void *malloc(size_t size) {
