@@ -74,6 +74,19 @@ final class ScriptedController: Sendable {
     }
 }
 
+/// Background threads that can refuse one sync, as a full lane does.
+final class RefusingThreads: BackgroundWork {
+    private let threads = BackgroundThreads()
+    private let refuses = Atomic(false)
+
+    func refuseNextSync() { refuses.store(true, ordering: .relaxed) }
+
+    func submit(to lane: BackgroundLane, _ job: @escaping @Sendable () -> Void) -> Bool {
+        if lane == .durability, refuses.exchange(false, ordering: .relaxed) { return false }
+        return threads.submit(to: lane, job)
+    }
+}
+
 /// One broker's replicas, with two log directories, one loop and a `FetchServer`.
 final class ReplicaNode {
     private struct Cluster: ClusterControl {
@@ -101,6 +114,7 @@ final class ReplicaNode {
         func replicasChanged() {}
     }
 
+    let background = RefusingThreads()
     let storage: Storage
     let partitions: PartitionSet
     let moves: ReplicaMoves
@@ -108,13 +122,14 @@ final class ReplicaNode {
     private let network: EventLoopGroup
     private let root = "/tmp/apus-replica-\(UUID128.random(PosixRandom()))"
 
-    init(_ id: Int32, _ controller: ScriptedController) throws {
+    init(_ id: Int32, _ controller: ScriptedController, flushes: Bool) throws {
         let world = World(
             clock: PosixClock(), random: PosixRandom(), files: PosixFileSystem(),
-            background: BackgroundThreads(), log: Silent())
+            background: background, log: Silent())
         let paths = ["\(root)/first", "\(root)/second"]
         let configuration = try BrokerConfiguration([
             "node.id": "\(id)", "log.dirs": paths.joined(separator: ","),
+            "log.acknowledge.after.flush": "\(flushes)",
         ])
         storage = Storage(
             world: world, clusterID: "cluster",
@@ -208,8 +223,10 @@ final class ReplicaCluster {
     let controller = ScriptedController()
     let nodes: [ReplicaNode]
 
-    init(inSync: [Int32] = [1, 2, 3]) throws {
-        nodes = try [1, 2, 3].map { [controller] in try ReplicaNode($0, controller) }
+    init(inSync: [Int32] = [1, 2, 3], flushes: Bool = false) throws {
+        nodes = try [1, 2, 3].map { [controller] in
+            try ReplicaNode($0, controller, flushes: flushes)
+        }
         var topic = TopicRecord()
         (topic.name, topic.topicId) = ("t", Self.topicID)
         var partition = PartitionRecord()

@@ -48,4 +48,12 @@ struct ThreeReplicaTests {
         #expect(try cluster[1].produce("b")() == .noError)
         for node in cluster.nodes { #expect(try node.values() == ["a", "b"]) }
     }
+
+    @Test("a follower whose flush has failed repeats it before the record is acknowledged")
+    func failedFlush() throws {
+        let cluster = try ReplicaCluster(flushes: true)
+        cluster[2].background.refuseNextSync()
+        #expect(try cluster[1].produce("a")() == .noError)
+        #expect(try cluster[2].partition.currentLog.recoveryPoint == Offset(1))
+    }
 }
