@@ -33,6 +33,8 @@ final class ReplicaFetcher {
         /// Ends when the partition is no longer followed in this generation.
         let scope: Scope
         var phase = Phase.fetching
+        /// A flush may have failed, so the leader must not learn the log's end before another one.
+        var mustFlush = false
         var doubts = HeaderDoubts()
         var backoff = Backoff(ReplicaFetcher.delays)
 
@@ -178,6 +180,7 @@ final class ReplicaFetcher {
         }
         do throws(LogError) {
             switch try one.partition.fetchReadiness(in: one.generation) {
+            case .ready where one.mustFlush: flush(one)
             case .ready(let position): return position
             case .throttled(let end): setDelayed(one, until: end)
             case .truncating:
@@ -388,7 +391,7 @@ final class ReplicaFetcher {
 
     /// Fetches again once the log is on disk: the leader takes everything below the fetch offset to be.
     private func flush(_ one: Followed, thenDelayUntil end: MonotonicTime? = nil) {
-        one.phase = .busy
+        (one.phase, one.mustFlush) = (.busy, false)
         one.partition.whenFlushed(
             one.scope.callback { [self] in resume(one, after: $0, delayUntil: end) })
     }
@@ -399,6 +402,7 @@ final class ReplicaFetcher {
         one.phase = .fetching
         session.note(one.id)
         if let error {
+            one.mustFlush = one.partition.mustFlushCopies
             world.log(.warn, "log \(one.id) cannot follow its leader: \(error.message)")
             backOff(one)
         } else if let end {
