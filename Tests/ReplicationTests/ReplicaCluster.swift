@@ -182,6 +182,24 @@ final class ReplicaNode {
         }
     }
 
+    /// Moves the replica to the other log directory, and runs `body` between the copying and the switch. Returns
+    /// whether it has moved. The log must not be empty.
+    func move(beforeSwitch body: () throws -> Void) throws -> Bool {
+        let partition = try partition
+        let target = try #require(storage.directories.first { $0.log(partition.id) == nil })
+        let gate = DispatchSemaphore(value: 0)
+        _ = background.submit(to: .publication) { gate.wait() }
+        do {
+            defer { gate.signal() }
+            try #require(moves.begin(partition.id, to: target.path) == .noError)
+            let end = try partition.currentLog.logEndOffset
+            try eventually { try moves.futureLog(in: target)?.logEndOffset == end }
+            try body()
+        }
+        try eventually { !moves.isMoving(partition.id) }
+        return partition.currentLog === target.log(partition.id)
+    }
+
     /// Appends a record with acks=all. The result waits for the error code that a producer would get.
     func produce(_ value: String) throws -> () throws -> ErrorCode {
         let now = PosixClock().wall()

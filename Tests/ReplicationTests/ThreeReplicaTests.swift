@@ -1,4 +1,6 @@
+import ApusMetadata
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import LogCore
 import Testing
@@ -55,5 +57,29 @@ struct ThreeReplicaTests {
         cluster[2].background.refuseNextSync()
         #expect(try cluster[1].produce("a")() == .noError)
         #expect(try cluster[2].partition.currentLog.recoveryPoint == Offset(1))
+    }
+
+    @Test(
+        "a move leaves no transaction open whose marker was deleted before it was copied",
+        arguments: [2, 3] as [Int64])
+    func deletionDuringMove(start: Int64) throws {
+        let cluster = try ReplicaCluster()
+        let (partition, now) = (try cluster[1].partition, PosixClock().wall())
+        let writer = TransactionalWriter(id: ProducerID(7), epoch: ProducerEpoch(0))
+        var builder = RecordBatchBuilder(
+            producer: .init(id: writer.id, epoch: writer.epoch, baseSequence: 0),
+            isTransactional: true)
+        builder.append(timestamp: now, key: nil, value: Bytes("a"))
+        _ = try partition.append(try builder.build(), acks: 1, now: now)
+        let hasMoved = try cluster[1].move {
+            let marker = AppendedMarker(
+                writer: writer, isCommit: true, raisesEpoch: false, coordinatorEpoch: 0)
+            _ = try partition.append(try marker.batch(at: now), acks: 1, now: now)
+            try #require(try cluster[1].produce("b")() == .noError)
+            _ = try partition.deleteRecords(before: Offset(start))
+        }
+        #expect(hasMoved)
+        #expect(try cluster[1].produce("c")() == .noError)
+        #expect(try partition.currentLog.lastStableOffset == Offset(4))
     }
 }
