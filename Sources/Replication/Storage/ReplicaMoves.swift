@@ -276,7 +276,10 @@ package final class ReplicaMoves: Sendable {
         var (range, first) = try Self.attempt { () throws(LogError) in
             let (copied, end) = (try copy.extent, try source.logEndOffset)
             let start = max(copied.endOffset, try source.logStartOffset)
-            return (min(start, end)..<end, copied.startOffset == copied.endOffset)
+            // If records were deleted before they were copied, the copy starts again. With a gap, it would keep
+            // the transactions open whose markers were among them.
+            let restarts = copied.startOffset == copied.endOffset || start > copied.endOffset
+            return (min(start, end)..<end, restarts)
         }
         var batches = LogBatches(of: source, in: range, pieceBytes: Self.pieceBytes)
         while true {
