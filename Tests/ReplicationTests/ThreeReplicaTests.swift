@@ -82,4 +82,22 @@ struct ThreeReplicaTests {
         #expect(try cluster[1].produce("c")() == .noError)
         #expect(try partition.currentLog.lastStableOffset == Offset(4))
     }
+
+    @Test("a move starts again if a truncation leaves its copy ending inside a batch")
+    func truncationDuringMove() throws {
+        let cluster = try ReplicaCluster()
+        let (partition, now) = (try cluster[1].partition, PosixClock().wall())
+        for id in 1...3 { try cluster[id].setFetching(false) }
+        _ = try cluster[1].produce("lost")
+        try cluster.elect(2)
+        var builder = RecordBatchBuilder()
+        for value in ["a", "b"] { builder.append(timestamp: now, key: nil, value: Bytes(value)) }
+        _ = try cluster[2].partition.append(try builder.build(), acks: 1, now: now)
+        let hasMoved = try cluster[1].move {
+            try cluster[1].setFetching(true)
+            try eventually { try partition.currentLog.logEndOffset == Offset(2) }
+        }
+        #expect(hasMoved)
+        #expect(try cluster[1].values() == ["a", "b"])
+    }
 }
