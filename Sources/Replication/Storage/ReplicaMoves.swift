@@ -201,7 +201,9 @@ package final class ReplicaMoves: Sendable {
         }
         let source = move.partition.currentLog
         let copy: Log
+        let truncations: Int
         do throws(LogError) {
+            truncations = try source.cutCount
             copy = try move.target.makeCopy(
                 LogDirectory.NewLog(
                     partition: move.partition.id, topicID: move.partition.topicID,
@@ -213,10 +215,13 @@ package final class ReplicaMoves: Sendable {
         let finish: Completion = { [self] failure in
             if failure != nil { move.target.discard(copy) }
             shown.withLock { $0.future = nil }
+            // After a truncation, the source may lack the next batch, or have one that overlaps the copy.
+            if case .failed = failure, let count = try? source.cutCount, count != truncations {
+                return done(.truncated)
+            }
             done(failure)
         }
         do throws(Failure) {
-            let truncations = try Self.attempt { () throws(LogError) in try source.cutCount }
             let throttle = ReplicationThrottle()
             for pass in 0..<Self.passes {
                 let end = world.clock.monotonic().adding(milliseconds: Self.passMilliseconds)
