@@ -67,6 +67,15 @@ struct ReplicaMachineTests {
         #expect(replica.machine.mustStartEpoch == (leader == 1))
     }
 
+    @Test("a reassignment that ends within a leader epoch leaves no replica being added")
+    func reassignmentEnds() {
+        var before = Self.led(by: 2, epoch: 5, inSync: [2, 3], limit: 2)
+        before.adding = [BrokerID(1)]
+        let replica = Replica(before)
+        replica.step(.metadataChanged(Self.led(by: 2, epoch: 5, change: 1)))
+        #expect(replica.machine.leadership.adding.isEmpty)
+    }
+
     @Test("metadata of an earlier leader epoch or partition epoch changes nothing")
     func oldMetadata() {
         let replica = Replica(Self.led(by: 1, epoch: 5, change: 3))
