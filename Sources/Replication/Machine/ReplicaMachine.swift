@@ -207,7 +207,7 @@ package struct ReplicaMachine: Sendable {
         }
         guard new.epoch == old.epoch, new.assignment.partitionEpoch >= old.assignment.partitionEpoch
         else { return }
-        leadership.inSyncLimit = new.inSyncLimit
+        (leadership.inSyncLimit, leadership.adding) = (new.inSyncLimit, new.adding)
         if new.assignment.partitionEpoch > old.assignment.partitionEpoch {
             apply(new.assignment, at: now, mayJoin, &effects)
         } else if new.inSyncLimit != old.inSyncLimit {
