@@ -33,7 +33,7 @@ final class ReplicaFetcher {
         /// Ends when the partition is no longer followed in this generation.
         let scope: Scope
         var phase = Phase.fetching
-        /// A flush may have failed, so the leader must not learn the log's end before another one.
+        /// An error may have left records unflushed, so the leader must not learn the log's end yet.
         var mustFlush = false
         var doubts = HeaderDoubts()
         var backoff = Backoff(ReplicaFetcher.delays)
@@ -325,6 +325,8 @@ final class ReplicaFetcher {
                 delay(one, until: throttleEnd)
             }
         } catch {
+            // Some of the records may have been appended before the error.
+            one.mustFlush = partition.mustFlushCopies
             world.log(.warn, "\(one.id) does not take what broker \(leader) sent: \(error.message)")
             backOff(one)
         }
