@@ -67,6 +67,17 @@ struct LeaderRoleTests {
         }
     }
 
+    @Test("followers are asked about in the order of the assignment, so that a seed replays")
+    func repeatableOrder() {
+        let replicas = (1...12).map { BrokerID($0) }
+        var asked: [BrokerID] = []
+        _ = Leader(replicas, inSync: replicas).role.allBegin(at: Offset(5)) { id, _ in
+            asked.append(id)
+            return false
+        }
+        #expect(asked == Array(replicas.dropFirst()))
+    }
+
     // MARK: The high watermark
 
     @Test("alone, a leader's log end is the high watermark")

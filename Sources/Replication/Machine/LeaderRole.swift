@@ -104,7 +104,7 @@ package struct LeaderRole: Sendable {
 
     /// Whether the logs of all replicas that live begin at the offset or after it.
     package func allBegin(at start: Offset, mayJoin: MayJoin) -> Bool {
-        followers.values.allSatisfy {
+        assignment.replicas.compactMap { followers[$0] }.allSatisfy {
             $0.progress.logStart >= start || !mayJoin($0.id, $0.progress.brokerEpoch)
         }
     }
