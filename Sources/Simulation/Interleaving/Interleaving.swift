@@ -109,6 +109,8 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         let edge = lastPlace &* 31 &+ place
         lastPlace = place
         guard let lifetime, !lifetime.isOver else { return }
+        // Locks that are taken in another order then show, even if no thread pauses at them.
+        agenda.note(UInt64(truncatingIfNeeded: place))
         let now = agenda.now
         if mayStall, HeldLocks.current.locks.isEmpty,
             let length = plan.stall(at: edge, of: name, now: now)

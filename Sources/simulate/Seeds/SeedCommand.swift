@@ -13,10 +13,19 @@ struct SeedCommand {
     private func run(_ seed: UInt64) -> SeedResult {
         var trace: (@Sendable (String) -> Void)?
         if options.traces { trace = { line in print(line) } }
-        do throws(Violation) {
-            return try options.subject.run(
+        func runOnce() throws(Violation) -> [BrokerSeed.Outcome] {
+            try options.subject.run(
                 seed, sabotage: options.sabotage ?? "none", isInterleaved: options.isInterleaved,
                 trace: trace)
+        }
+        do throws(Violation) {
+            let runs = try runOnce()
+            if options.runsTwice, try runOnce().map(\.fingerprint) != runs.map(\.fingerprint) {
+                return .failed("two runs of this seed differ")
+            }
+            return .passed(
+                milliseconds: runs.reduce(0) { $0 + $1.simulatedMilliseconds },
+                batches: runs[0].batches)
         } catch {
             return .failed(error.description)
         }
@@ -26,6 +35,7 @@ struct SeedCommand {
         "\(options.subject.command) --seed \(seed)"
             + (options.sabotage.map { " --sabotage \($0)" } ?? "")
             + (options.isInterleaved ? " --interleave" : "")
+            + (options.runsTwice ? " --twice" : "")
     }
 
     private func report(_ tally: SeedTally, milliseconds: Int64) {

@@ -4,11 +4,13 @@ struct SeedOptions {
     private(set) var plan = SeedPlan()
     private(set) var traces = false
     private(set) var isInterleaved = false
+    /// Runs each seed again, and requires the same run.
+    private(set) var runsTwice = false
     /// By name; see `SeedSubject`.
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|balance|transactions|shares|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave]"
+        "simulate [cluster|balance|transactions|shares|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject
@@ -16,6 +18,7 @@ struct SeedOptions {
         while let word = words.popFirst() {
             switch word {
             case "--trace": traces = true
+            case "--twice": runsTwice = true
             case "--interleave":
                 guard [.cluster, .transactions, .shares].contains(subject) else {
                     throw InvalidOption(

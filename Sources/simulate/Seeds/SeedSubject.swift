@@ -23,23 +23,22 @@ enum SeedSubject: String {
         }
     }
 
-    /// Runs one seed.
+    /// Runs one seed, and returns the outcome of each of its runs.
     ///
     /// - Parameter sabotage: one of `sabotages`.
     func run(
         _ seed: UInt64, sabotage: String, isInterleaved: Bool, trace: (@Sendable (String) -> Void)?
-    ) throws(Violation) -> SeedResult {
-        let runs: [BrokerSeed.Outcome]
+    ) throws(Violation) -> [BrokerSeed.Outcome] {
         switch self {
         case .broker:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [
+            return [
                 try BrokerSeed(seed: seed, sabotage: sabotage, trace: trace).run(),
                 try BusySeed(seed: seed, sabotage: sabotage, trace: trace).run(),
             ]
         case .cluster, .balance:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [
+            return [
                 try ClusterSeed(
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved,
                     isBalanced: self == .balance, trace: trace
@@ -47,27 +46,24 @@ enum SeedSubject: String {
             ]
         case .transactions:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [
+            return [
                 try TransactionSeed(
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
                 ).run()
             ]
         case .shares:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [
+            return [
                 try ShareSeed(
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
                 ).run()
             ]
         case .client:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
-            runs = [try ClientSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+            return [try ClientSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         case .quorum:
             let sabotage = QuorumSabotage(rawValue: sabotage) ?? .none
-            runs = [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
+            return [try QuorumSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         }
-        return .passed(
-            milliseconds: runs.reduce(0) { $0 + $1.simulatedMilliseconds },
-            batches: runs[0].batches)
     }
 }
