@@ -9,7 +9,7 @@ extension ClusterFacts {
             Finding(
                 label: "down", subject: "Broker \($0)",
                 sentence:
-                    "broker \($0) is fenced; start it, or remove it with apus broker unregister")
+                    "broker \($0) is fenced; start it, or remove it with apus broker decommission")
         }
         let unchecked = uncheckedBrokers.sorted().map {
             Finding(

@@ -5,11 +5,21 @@ extension ClusterFacts {
     private static let silence: Int64 = 5000
 
     var controllerFindings: [Finding] {
-        if hasController { return voters.compactMap(finding) }
+        if hasController { return voters.compactMap(finding) + quorumSizeFindings }
         return [
             Finding(
                 label: "no controller", subject: "Controllers",
                 sentence: "the controllers have no leader; apus quorum status says more")
+        ]
+    }
+
+    private var quorumSizeFindings: [Finding] {
+        guard voters.count == 2 else { return [] }
+        return [
+            Finding(
+                severity: .warning, label: "two voters", subject: "Controllers",
+                sentence: "the quorum has two voters, and stops if either one fails; "
+                    + "add a third with apus quorum add")
         ]
     }
 

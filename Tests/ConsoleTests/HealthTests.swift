@@ -81,6 +81,13 @@ struct HealthTests {
         #expect(facts.findings.count == 1 && facts.findings[0].sentence.contains(words))
     }
 
+    @Test("a quorum of two voters is a warning", arguments: [1, 2, 3] as [Int32])
+    func quorumSize(count: Int32) {
+        var facts = ClusterFacts()
+        facts.voters = (1...count).map { .init(BrokerID($0), hasFetched: true, sinceFetch: 0) }
+        #expect(facts.findings.map(\.severity) == (count == 2 ? [.warning] : []))
+    }
+
     @Test("partitions are counted by state, and a nearly full disk is a warning after them")
     func partitions() {
         var facts = ClusterFacts()
