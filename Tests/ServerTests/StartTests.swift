@@ -94,6 +94,15 @@ struct StartTests {
         withExtendedLifetime(lock) {}
     }
 
+    @Test(
+        "an initial user that is set after the first start is a warning", arguments: [true, false])
+    func initialUser(isLate: Bool) throws {
+        let settings = ["sasl.scram.initial.user=admin", "sasl.scram.initial.password=secret"]
+        let fixture = try BrokerFixture(isLate ? [] : settings)
+        try fixture.restart(with: settings)
+        #expect(fixture.log.all.contains { $0.contains("only to a new cluster") } == isLate)
+    }
+
     @Test("a connection that came before the start was refused is closed")
     func earlyConnection() throws {
         let fixture = try filled()

@@ -1,4 +1,4 @@
-internal import ApusMetadata
+package import ApusMetadata
 package import ApusPrimitives
 internal import ApusReplication
 internal import ApusSecurity
@@ -119,5 +119,18 @@ extension BrokerConfiguration {
             record.serverKey = Bytes(credential.serverKey.exposed)
             return record
         }
+    }
+
+    /// Explains why the initial user cannot log in, if the cluster was founded without it.
+    package func warnOfMissingInitialUser(
+        in image: @autoclosure () -> MetadataImage, _ world: World
+    ) {
+        guard let user = layers.values.optionalText("sasl.scram.initial.user"),
+            !image().scramCredentials.contains(where: { $0.name.exact == user.exact })
+        else { return }
+        world.log(
+            .warn,
+            "the user in sasl.scram.initial.user does not exist: the setting applies only to a new "
+                + "cluster. Create the user with apus user set, or remove the setting")
     }
 }

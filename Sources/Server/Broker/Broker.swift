@@ -72,9 +72,11 @@ package final class Broker: Sendable {
                 configuration, storage, clusterID: clusterID, network: network, security: security,
                 failed: failed)
             do throws(StartError) {
-                return try Broker(
+                let broker = try Broker(
                     configuration, clusterID, storage, member, metrics, network, connectionLimits,
                     memory, interruption, failed)
+                configuration.warnOfMissingInitialUser(in: broker.image, world)
+                return broker
             } catch {
                 member.stop()
                 throw error
@@ -188,7 +190,7 @@ package final class Broker: Sendable {
         heartbeats?.start()
         diskWatch = heartbeats.map { DiskWatch(storage, member, $0, partitions, epoch: epoch) }
         diskWatch?.start()
-        // Without company there is nobody who could lag.
+        // A single node has no followers to check.
         lagCheck =
             configuration.mayHaveCompany ? LagCheck(partitions, loop: network.loops[0]) : nil
         lagCheck?.start(every: configuration.replicaLagMilliseconds / 2)
