@@ -129,6 +129,7 @@ import Testing
         try stranger.write(framed([1, 2, 3]))
         #expect(stranger.sawEnd())
         #expect(pair.log.lines.contains { $0.contains("TLS failed") })
+        #expect(pair.log.lines.contains { $0.contains("check that the peer uses TLS") })
         #expect(try pair.exchange([5]) == [5])
     }
 }

@@ -71,10 +71,10 @@ package enum MetadataLogError: Error, Sendable, CustomStringConvertible {
         case .snapshots(let error): "snapshots of the metadata: \(error)"
         case .votersLost(let error): "the voters of the metadata quorum are lost: \(error)"
         case .votersUnknown(let path):
-            "the metadata log \(path) names no voters (kraft.version 0), so controller.quorum.voters has to. "
-                + "Where this node was alone, start it once without other nodes in "
-                + "controller.quorum.bootstrap.servers, but with a listener for controllers: then the log "
-                + "does, and others can be added"
+            "the metadata log \(path) names no voters (kraft.version 0), and controller.quorum.voters is not set. "
+                + "To form a new cluster, use an empty log.dirs. To grow a single node into a cluster, "
+                + "start it once with a controller listener and no other node in "
+                + "controller.quorum.bootstrap.servers, then add the others"
         case .bootstrap(let error): "\(error)"
         }
     }

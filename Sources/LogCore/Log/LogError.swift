@@ -55,7 +55,7 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         case .offline(let directory, let cause):
             "log directory \(directory) is offline since \(cause)"
         case .lockedByAnotherProcess(let path):
-            "\(path) is held by another process: a log directory has one owner at a time"
+            "\(path) is held by another process, or is already open in this one: a log directory has one owner at a time"
         case .directoryOfPartition(let path):
             "\(path) is the directory of a partition, not a log directory: name the directory that it "
                 + "is in"

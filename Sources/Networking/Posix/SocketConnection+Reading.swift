@@ -150,7 +150,10 @@ extension SocketConnection {
             if wasEstablished {
                 end("TLS failed: \(problem)")
             } else {
-                violation("TLS failed: \(problem)")
+                let hint =
+                    TLSSession.plainTextProblems.contains(problem)
+                    ? "; check that the peer uses TLS" : ""
+                violation("TLS failed: \(problem)\(hint)")
             }
             return .wouldBlock
         }

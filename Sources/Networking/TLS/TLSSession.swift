@@ -54,6 +54,9 @@ internal import CApusTLS
         unsafe apus_tls_unread_refusal(handle).map { unsafe String(cString: $0) }
     }
 
+    /// What OpenSSL reports in a handshake with a peer that sends or expects plain text.
+    static let plainTextProblems = ["wrong version number", "unexpected eof while reading"]
+
     /// Why the last call failed.
     var problem: String {
         var text = [CChar](repeating: 0, count: 256)
