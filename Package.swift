@@ -200,3 +200,8 @@ let package = Package(
             path: "Examples/Nodes/Tests/OrderTests", packageAccess: false, swiftSettings: settings),
     ]
 )
+
+// SwiftPM builds every test target before it runs one test. APUS_TESTS names the only ones to build.
+if let names = Context.environment["APUS_TESTS"]?.split(separator: ",").map(String.init) {
+    package.targets.removeAll { $0.isTest && !names.contains($0.name) }
+}
