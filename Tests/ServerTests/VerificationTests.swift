@@ -58,6 +58,24 @@ struct VerificationTests {
         #expect(try append(new, to: lone) == .noError)
     }
 
+    @Test("is needed again if the records that opened the transaction were truncated")
+    func truncatedMeanwhile() throws {
+        let lone = try LonePartition()
+        #expect(try append(try lone.partition.proofNeeded(by: writer), to: lone) == .noError)
+        let old = try lone.partition.proofNeeded(by: writer)
+        try lone.elect(2, epoch: 6)
+        try lone.partition.truncate(in: lone.partition.generation) { _ throws(LogError) in
+            try? lone.elect(1, epoch: 7)
+            let refusal = #expect(throws: Refusal.self) {
+                try lone.partition.proofNeeded(by: writer)
+            }
+            #expect(refusal?.code == .notLeaderOrFollower)
+            return .zero
+        }
+        #expect(try append(old, to: lone) == .notLeaderOrFollower)
+        #expect(try append(try lone.partition.proofNeeded(by: writer), to: lone) == .noError)
+    }
+
     @Test(
         "counts although somebody came with another epoch meanwhile", arguments: [0, 8] as [Int16])
     func zombie(epoch: Int16) throws {

@@ -38,8 +38,8 @@ package struct TransactionalWrite: Sendable {
 package enum TransactionProof: Hashable, Sendable {
     /// Nobody asks for one (`transaction.partition.verification.enable`).
     case unneeded
-    /// The transaction has records in the partition already, and no marker.
-    case open
+    /// In this leader epoch the transaction had records in the partition, and no marker.
+    case open(LeaderEpoch)
     /// The coordinator said that the transaction has the partition, after this token was made and before
     /// any marker took it away.
     case verified(UInt64)

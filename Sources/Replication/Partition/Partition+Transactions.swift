@@ -155,9 +155,13 @@ extension Partition {
         by writer: TransactionalWriter, sequence: Int32 = 0
     ) throws(Refusal) -> TransactionProof {
         try withState { (state) throws(Refusal) in
+            // An elected replica may still be truncating the records that opened the transaction.
+            guard state.machine.isLeading else { throw notLeading(state.machine.phase) }
             let log = state.log
             let known = try knownProducer(writer.id, in: log)
-            if known == writer.inTransaction || writer.isFenced(by: known) { return .open }
+            if known == writer.inTransaction || writer.isFenced(by: known) {
+                return .open(state.machine.generation.leaderEpoch)
+            }
             // A log that knows the producer looks at the sequence itself.
             let first = known == nil ? max(sequence, 0) : 0
             let token = state.verifications.token(
@@ -183,7 +187,7 @@ extension Partition {
         else { throw notLeading(state.machine.phase) }
         switch terms.transaction {
         case .plain: break
-        case .within(let write): try check(write, state.verifications, state.log)
+        case .within(let write): try check(write, &state)
         // The last epoch cannot be raised (KAFKA-20090).
         case .marker(let marker) where marker.raisesEpoch && marker.writer.epoch.rawValue < .max:
             let known = try knownProducer(marker.writer.id, in: state.log)
@@ -195,17 +199,22 @@ extension Partition {
         }
     }
 
-    private func check(
-        _ write: TransactionalWrite, _ verifications: Verifications, _ log: Log
-    ) throws(Refusal) {
+    private func check(_ write: TransactionalWrite, _ state: inout State) throws(Refusal) {
         if case .unneeded = write.proof { return }
-        let known = try knownProducer(write.writer.id, in: log)
+        let known = try knownProducer(write.writer.id, in: state.log)
         // The log refuses a fenced producer with a more exact error.
         if known == write.writer.inTransaction || write.writer.isFenced(by: known) { return }
-        if case .verified(let token) = write.proof, verifications.isOutdated(token) {
+        let isOutdated =
+            switch write.proof {
+            case .unneeded: false
+            case .open(let epoch): epoch != state.machine.generation.leaderEpoch
+            case .verified(let token): state.verifications.isOutdated(token)
+            }
+        if isOutdated {
             throw Refusal(.notLeaderOrFollower, "\(id) must verify the transaction again")
         }
-        guard case .verified(let token) = write.proof, verifications.has(token, for: write.writer)
+        guard case .verified(let token) = write.proof,
+            state.verifications.has(token, for: write.writer)
         else { throw Refusal(.invalidTxnState, "the transaction has ended in \(id)") }
         if known == nil, write.firstSequence > 0 {
             throw Refusal(

@@ -43,7 +43,9 @@ struct ProduceProofs: Sendable {
                 else { return nil }
                 let found = TransactionalWriter(header)
                 // A request has one producer; batches of another find no proof.
-                if found != writer ?? found { return .success(.open) }
+                if found != writer ?? found {
+                    return .success(.open(partition.generation.leaderEpoch))
+                }
                 writer = found
                 guard adds || cluster.settings.verifiesTransactions else {
                     return .success(.unneeded)

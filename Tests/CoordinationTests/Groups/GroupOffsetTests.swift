@@ -292,7 +292,7 @@ import Testing
     func transactionalCommits() throws {
         let world = GroupScenario()
         let writer = TransactionalWriter(id: ProducerID(4), epoch: ProducerEpoch(0))
-        let write = TransactionalWrite(by: writer, .open)
+        let write = TransactionalWrite(by: writer, .open(LeaderEpoch(0)))
         let member = try world.settle(1).members[0]
         #expect(
             try world.commit([("t", 0, 5)], member: member, generation: 1, in: write) == [0])
