@@ -101,7 +101,7 @@ enum CommandLineTool {
                 let figures = try scenario.run(bench)
                 for figure in figures { print(Results.line(figure)) }
                 results.add(figures, of: name)
-                if scenario.isTest, figures.contains(where: { $0.isMet == false }) {
+                if figures.contains(where: \.isOverThreshold) {
                     status = complain("\(name): over a threshold", status: 1)
                 }
             } catch {

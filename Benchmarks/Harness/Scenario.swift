@@ -5,13 +5,7 @@ protocol Scenario: Sendable {
     var name: String { get }
     /// A line for `list`.
     var summary: String { get }
-    /// Whether a budget that is not met fails the run.
-    var isTest: Bool { get }
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure]
-}
-
-extension Scenario {
-    var isTest: Bool { false }
 }
 
 /// One row of the table.
@@ -25,12 +19,14 @@ struct Figure: Sendable {
 
     var ratio: Double? { limit.map { ours / $0 } }
 
+    var isOverThreshold: Bool { if case .threshold = budget { isMet == false } else { false } }
+
     var isMet: Bool? {
         switch budget {
         case nil: nil
         case .ratioAtMost(let bound): ratio.map { $0 <= bound }
         case .ratioAtLeast(let bound): ratio.map { $0 >= bound }
-        case .atMost(let bound): ours <= bound
+        case .atMost(let bound), .threshold(let bound): ours <= bound
         case .atLeast(let bound): ours >= bound
         }
     }
@@ -42,12 +38,14 @@ enum Budget: Sendable, CustomStringConvertible {
     case ratioAtLeast(Double)
     case atMost(Double)
     case atLeast(Double)
+    /// A count that was reached and must not rise. Exceeding it fails the run.
+    case threshold(Double)
 
     var description: String {
         switch self {
         case .ratioAtMost(let bound): "≤ \(short(bound)) ×"
         case .ratioAtLeast(let bound): "≥ \(short(bound)) ×"
-        case .atMost(let bound): "≤ \(short(bound))"
+        case .atMost(let bound), .threshold(let bound): "≤ \(short(bound))"
         case .atLeast(let bound): "≥ \(short(bound))"
         }
     }

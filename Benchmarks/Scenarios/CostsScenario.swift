@@ -10,7 +10,6 @@ internal import LogCore
 struct CostsScenario: Scenario {
     let name = "costs"
     let summary = "instructions, allocations and bytes of one operation, against thresholds"
-    let isTest = true
 
     private enum Operation: String, CaseIterable {
         case produce = "a produce of 100 bytes"
@@ -54,7 +53,7 @@ struct CostsScenario: Scenario {
             var round: [Figure] = []
             for _ in 0..<bench.rounds {
                 round = try measure(operation, &baselines[operation.baseline], bench)
-                let missed = round.filter { $0.isMet == false }
+                let missed = round.filter(\.isOverThreshold)
                 if missed.isEmpty { break }
                 for figure in missed { print(Results.line(figure) + ", in one round") }
                 baselines[operation.baseline] = nil
@@ -77,7 +76,7 @@ struct CostsScenario: Scenario {
             Figure(
                 what: operation.rawValue, unit: unit,
                 ours: (totals[index] - without[index]) / Double(times),
-                budget: .atMost(operation.thresholds[index]))
+                budget: .threshold(operation.thresholds[index]))
         }
     }
 

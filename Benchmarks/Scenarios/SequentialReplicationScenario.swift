@@ -20,7 +20,7 @@ struct SequentialReplicationScenario: Scenario {
             try work.measure(count: count, into: &ours)
         }
         let calls = zip(
-            [("system calls", 24.0), ("those that send", 5.2)],
+            [("system calls", Budget.atMost(24)), ("those that send", Budget.threshold(5.2))],
             try work.systemCalls(count: bench.scaled(500)))
         return [
             Figure(
@@ -35,8 +35,8 @@ struct SequentialReplicationScenario: Scenario {
             Figure(
                 what: "fetch rounds of both followers", unit: "a record",
                 ours: try work.requests(["Fetch"], count: bench.scaled(2000))[0],
-                budget: .atMost(2.1)),
-        ] + calls.map { Figure(what: $0.0, unit: "a record", ours: $1, budget: .atMost($0.1)) }
+                budget: .threshold(2.1)),
+        ] + calls.map { Figure(what: $0.0, unit: "a record", ours: $1, budget: $0.1) }
     }
 
     private func bare(
