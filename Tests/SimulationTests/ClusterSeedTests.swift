@@ -15,8 +15,8 @@ struct ClusterSeedTests {
 
     /// Where random runs find it out soon, with a seed that did; `BrokenReplicationTests` has the others.
     private static let findings: [(Sabotage, first: UInt64)] = [
-        (.endAsWatermark, 1), (.lonelyAcknowledgement, 18), (.unawaitedMember, 98),
-        (.formerProgress, 101), (.anonymousCopies, 5), (.uncomparedLogs, 12),
+        (.endAsWatermark, 1), (.lonelyAcknowledgement, 18), (.unawaitedMember, 106),
+        (.formerProgress, 103), (.anonymousCopies, 5), (.uncomparedLogs, 12),
         (.presumedProgress, 1),
         (.ignoredMinimum, 1),
     ]

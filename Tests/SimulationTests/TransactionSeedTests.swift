@@ -19,8 +19,9 @@ struct TransactionSeedTests {
     /// A seed that is quick to find it.
     private static func firstSeed(of sabotage: Sabotage) -> UInt64 {
         switch sabotage {
-        case .unverifiedTransactions: 5
-        case .forgottenTransactions, .keptEpoch, .offsetsOutside: 9
+        case .forgottenTransactions: 2
+        case .keptEpoch: 3
+        case .offsetsOutside: 5
         default: 1
         }
     }
