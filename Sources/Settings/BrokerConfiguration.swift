@@ -157,7 +157,7 @@ package struct BrokerConfiguration: Sendable {
         }
     }
     /// Whether there may be other nodes, now or later. Without a listener for them there are none.
-    package var mayHaveCompany: Bool { !quorum.isAlone || !controllerListeners.isEmpty }
+    package var canHavePeers: Bool { !quorum.isAlone || !controllerListeners.isEmpty }
     /// What clients are told, one for each of `listeners` in the same order. Port 0 stands for the
     /// port that the listener took.
     package var advertisedListeners: [ListenerAddress] { addresses.advertisedListeners }

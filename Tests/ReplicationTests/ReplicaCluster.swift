@@ -94,8 +94,8 @@ final class ReplicaNode {
         let controller: ScriptedController
 
         var newestImage: MetadataImage { controller.image }
-        func life(of broker: BrokerID) -> BrokerLife? {
-            newestImage.broker(broker).map(BrokerLife.init)
+        func life(of broker: BrokerID) -> BrokerIncarnation? {
+            newestImage.broker(broker).map(BrokerIncarnation.init)
         }
         func send(
             _ request: AlterPartitionRequest,

@@ -19,8 +19,8 @@ final class HeldController: ClusterControl {
         newestImage = image
     }
 
-    func life(of broker: BrokerID) -> BrokerLife? {
-        newestImage.broker(broker).map(BrokerLife.init)
+    func life(of broker: BrokerID) -> BrokerIncarnation? {
+        newestImage.broker(broker).map(BrokerIncarnation.init)
     }
 
     func send(

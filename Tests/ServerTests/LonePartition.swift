@@ -32,7 +32,7 @@ final class LonePartition {
             configuration: TopicConfiguration(overrides: [:], broker: settings),
             context: PartitionContext(
                 node: BrokerID(1), clock: PosixClock(), maxLag: 30_000,
-                life: { image.broker($0).map(BrokerLife.init) },
+                life: { image.broker($0).map(BrokerIncarnation.init) },
                 propose: { [proposed] in
                     proposed.write(.info, "\($0.id): \($0.openProposal?.inSync ?? [])")
                 }))

@@ -109,7 +109,7 @@ package final class MetadataFeed: Sendable {
     private let replayedImage: Guarded<MetadataImage>
     private let followers = Guarded<[Follow]>([])
     /// Of the brokers in `newest`: asked for by every fetch of a follower, for each partition.
-    private let lives = Guarded<[BrokerID: BrokerLife]>([:])
+    private let lives = Guarded<[BrokerID: BrokerIncarnation]>([:])
     private let log: MetadataLog
     private let replayed: @Sendable (ReplayedMetadata) -> Void
     private let failed: @Sendable (String) -> Void
@@ -140,7 +140,7 @@ package final class MetadataFeed: Sendable {
     package var newest: MetadataImage { replayedImage.withLock { $0 } }
 
     /// A broker as `newest` has it, without a copy of that.
-    package func life(of broker: BrokerID) -> BrokerLife? { lives.withLock { $0[broker] } }
+    package func life(of broker: BrokerID) -> BrokerIncarnation? { lives.withLock { $0[broker] } }
 
     /// The metadata as far as this process has acted on it.
     package var image: MetadataImage { latest.withLock { $0 } }
@@ -238,7 +238,7 @@ package final class MetadataFeed: Sendable {
             return image.brokers
         }
         if before == newest.brokers { return }
-        let brokers = newest.brokers.values.map { ($0.id, BrokerLife($0)) }
+        let brokers = newest.brokers.values.map { ($0.id, BrokerIncarnation($0)) }
         lives.withLock { $0 = Dictionary(brokers, uniquingKeysWith: { $1 }) }
     }
 

@@ -13,7 +13,7 @@ package protocol ClusterControl: Sendable {
     var newestImage: MetadataImage { get }
 
     /// nil if the broker is not registered.
-    func life(of broker: BrokerID) -> BrokerLife?
+    func life(of broker: BrokerID) -> BrokerIncarnation?
     /// Proposes in-sync sets.
     func send(
         _ request: AlterPartitionRequest,

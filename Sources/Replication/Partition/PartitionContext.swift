@@ -8,7 +8,7 @@ final class PartitionContext: Sendable {
     /// `replica.lag.time.max.ms`
     let maxLag: Int64
     /// What is known of a broker; nil where it is not registered.
-    let life: @Sendable (BrokerID) -> BrokerLife?
+    let life: @Sendable (BrokerID) -> BrokerIncarnation?
     /// Has the partition's `openProposal` sent to the controller.
     let propose: @Sendable (Partition) -> Void
     /// Tells the operator of lost records.
@@ -24,7 +24,7 @@ final class PartitionContext: Sendable {
 
     init(
         node: BrokerID, clock: any Clock, maxLag: Int64,
-        life: @escaping @Sendable (BrokerID) -> BrokerLife?,
+        life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
         propose: @escaping @Sendable (Partition) -> Void,
         warn: @escaping @Sendable (String) -> Void = { _ in }
     ) {

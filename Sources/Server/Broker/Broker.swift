@@ -173,12 +173,12 @@ package final class Broker: Sendable {
             clock: ClusterClock(configuration, view: partitions.view, network: peers, world: world),
             allOffline: { failed("no log directory can be used any more") })
         housekeeping.start(
-            highWatermarkInterval: configuration.mayHaveCompany
+            highWatermarkInterval: configuration.canHavePeers
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)
         compaction.start(beside: moves)
         damage.start()
         heartbeats =
-            configuration.mayHaveCompany
+            configuration.canHavePeers
             ? Heartbeats(
                 node: configuration.nodeID, epoch: epoch,
                 interval: configuration.quorum.heartbeatMilliseconds, member: member,
@@ -192,7 +192,7 @@ package final class Broker: Sendable {
         diskWatch?.start()
         // A single node has no followers to check.
         lagCheck =
-            configuration.mayHaveCompany ? LagCheck(partitions, loop: network.loops[0]) : nil
+            configuration.canHavePeers ? LagCheck(partitions, loop: network.loops[0]) : nil
         lagCheck?.start(every: configuration.replicaLagMilliseconds / 2)
         self.clusterID = clusterID
         nodeID = configuration.nodeID

@@ -34,7 +34,7 @@ extension Node {
             .with { ($0.name, $0.value) = (name, value) }
         }
         let deadline = deadline
-        let mayGrow = try calls.broker.view.now.settings.mayHaveCompany
+        let mayGrow = try calls.broker.view.now.settings.canHavePeers
         while try calls.broker.view.now.image.topic(named: name) == nil {
             let result = try await submit(topic, validateOnly: false, deadline)
             switch ErrorCode(rawValue: result.errorCode) {

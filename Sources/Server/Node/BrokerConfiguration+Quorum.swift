@@ -31,7 +31,7 @@ extension BrokerConfiguration {
         let name = "broker.silence.timeout.ms"
         func isSet(_ key: String) -> Bool { layers.inOrder.contains { $0.values[key] != nil } }
         // An operator who has chosen a session timeout has said how long to wait for a broker.
-        guard mayHaveCompany, isSet(name) || !isSet("broker.session.timeout.ms") else { return nil }
+        guard canHavePeers, isSet(name) || !isSet("broker.session.timeout.ms") else { return nil }
         return layers.values.int64(name)
     }
 

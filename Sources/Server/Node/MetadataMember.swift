@@ -181,7 +181,7 @@ extension ControllerSettings {
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
             initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all)
-        isAlone = !configuration.mayHaveCompany
+        isAlone = !configuration.canHavePeers
     }
 }
 
@@ -235,7 +235,7 @@ extension MetadataMember: ClusterControl {
     var loop: any EventLoop { quorum.loop }
     var newestImage: MetadataImage { feed.newest }
 
-    func life(of broker: BrokerID) -> BrokerLife? { feed.life(of: broker) }
+    func life(of broker: BrokerID) -> BrokerIncarnation? { feed.life(of: broker) }
 
     func send(
         _ request: AlterPartitionRequest,

@@ -1,7 +1,7 @@
 package import ApusPrimitives
 
 /// The present life of a broker, as far as partitions ask.
-package struct BrokerLife: Equatable, Sendable {
+package struct BrokerIncarnation: Equatable, Sendable {
     package let epoch: BrokerEpoch
     /// Whether it may lead partitions and join in-sync sets.
     package let isActive: Bool
