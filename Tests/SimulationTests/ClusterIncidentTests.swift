@@ -30,6 +30,14 @@ struct ClusterIncidentTests {
         #expect(violation?.description.hasSuffix("for 15000 ms without two nodes") == true)
     }
 
+    @Test("a short pause does not hide a longer one from the checkers")
+    func overlappingPauses() throws {
+        let field = try ClusterField()
+        field.node(1).pause(milliseconds: 10_000)
+        field.node(1).pause(milliseconds: 100)
+        #expect(field.node(1).hasPaused(since: field.scene.agenda.now.adding(milliseconds: 5000)))
+    }
+
     @Test("the availability check fails if only a group coordinator takes no commits")
     func coordinatorAvailability() throws {
         let field = try ClusterField(of: 5, overrides: ["offsets.topic.replication.factor=1"])

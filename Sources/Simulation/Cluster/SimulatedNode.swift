@@ -397,7 +397,8 @@ final class SimulatedNode: @unchecked Sendable {
     func hasPaused(since time: MonotonicTime) -> Bool { isDiskHanging || pauseEnd >= time }
 
     private func setPause(until time: MonotonicTime) {
-        pauseEnd = time
+        // Threads that are already asleep keep the later end.
+        pauseEnd = max(pauseEnd, time)
         run?.lifetime.pause(until: time)
     }
 }
