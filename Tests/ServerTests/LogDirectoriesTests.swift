@@ -187,21 +187,93 @@ struct LogDirectoriesTests {
         try fixture.connect().createTopic("t")
     }
 
-    @Test("a partition found in two directories keeps the broker from starting, and both are named")
-    func doubled() throws {
+    /// A partition in one of the directories, its path, and the path that it would have in the other.
+    private func paths(
+        _ directories: [String], home: Int
+    ) throws -> (partition: Int32, own: String, other: String) {
+        let index = try #require(try partitions(in: directories[home]).first)
+        return (index, "\(directories[home])/t-\(index)", "\(directories[1 - home])/t-\(index)")
+    }
+
+    @Test(
+        "after a crash at the end of a move, a log with all records is used and the other is kept",
+        arguments: [0, 1], [[], ["unflushed in the source"]])
+    func interruptedMove(home: Int, tail: [String]) throws {
         let (fixture, directories) = try filled()
-        let partition = try #require(try partitions(in: directories[1]).first)
-        let copy = "\(directories[0])/t-\(partition)"
-        var told = ""
-        do {
-            try fixture.restart { _ in try copyTree("\(directories[1])/t-\(partition)", to: copy) }
-        } catch {
-            told = "\(error)"
+        let (partition, source, target) = try paths(directories, home: home)
+        let earlier = "\(fixture.directory)/earlier"
+        try fixture.restart { _ in try copyTree(source, to: earlier) }
+        for value in tail {
+            let response = try fixture.connect().produce("t", batch([value]), partition: partition)
+            #expect(response.errorCode == 0)
         }
-        #expect(told.contains("partition t-\(partition)"), "\(told)")
-        for directory in directories { #expect(told.contains("in \(directory) ("), "\(told)") }
-        try fixture.restart { _ in removeTree(copy) }
+        try fixture.restart { _ in
+            try files.rename(source, to: target)
+            try files.rename(earlier, to: source)
+            try forgetFlushes(in: directories)
+        }
+        for _ in 0..<2 {
+            let values = try fixture.connect().values("t", from: 0, partition: partition)
+            #expect(values == ["p\(partition)"] + tail)
+            try fixture.restart()
+        }
+        #expect(try directories.flatMap(files.list).count { $0.hasSuffix("-stray") } == 1)
+    }
+
+    private func forgetFlushes(in directories: [String]) throws {
+        for directory in directories {
+            try files.remove("\(directory)/.kafka_cleanshutdown")
+            try files.remove("\(directory)/recovery-point-offset-checkpoint")
+        }
+    }
+
+    @Test("what a failed creation left in another directory is deleted", arguments: [0, 1])
+    func failedCreation(home: Int) throws {
+        let (fixture, directories) = try filled()
+        let (partition, _, leftover) = try paths(directories, home: home)
+        try fixture.restart { _ in
+            try files.createDirectory(leftover)
+            for name in ["00000000000000000000.log", "partition.metadata.tmp"] {
+                _ = try files.open("\(leftover)/\(name)", .replace)
+            }
+        }
         let values = try fixture.connect().values("t", from: 0, partition: partition)
         #expect(values == ["p\(partition)"])
+        #expect(try files.attributes(leftover) == nil)
+        #expect(try !directories.flatMap(files.list).contains { $0.hasSuffix("-stray") })
+    }
+
+    @Test("what a failed creation left does not replace a log whose directory is missing")
+    func failedCreationAndMissingDirectory() throws {
+        let (fixture, directories) = try filled()
+        let (partition, _, leftover) = try paths(directories, home: 1)
+        try fixture.restart(with: ["log.dirs=\(directories[0])"]) { _ in
+            try files.createDirectory(leftover)
+        }
+        #expect(try leaders(fixture.connect())[Int(partition)] == -1)
+    }
+
+    @Test("two logs of a partition that have diverged keep the broker from starting, and are named")
+    func diverged() throws {
+        let (fixture, directories) = try filled()
+        let (partition, own, other) = try paths(directories, home: 1)
+        let (earlier, branch) = ("\(fixture.directory)/earlier", "\(fixture.directory)/branch")
+        try fixture.restart { _ in try copyTree(own, to: earlier) }
+        #expect(
+            try fixture.connect().produce("t", batch(["a"]), partition: partition).errorCode == 0)
+        try fixture.restart { _ in
+            try files.rename(own, to: branch)
+            try files.rename(earlier, to: own)
+            try forgetFlushes(in: directories)
+        }
+        #expect(
+            try fixture.connect().produce("t", batch(["b", "c"]), partition: partition).errorCode
+                == 0)
+        let told = refusal { try fixture.restart { _ in try files.rename(branch, to: other) } }
+        #expect(told.contains("partition t-\(partition)"), "\(told)")
+        for directory in directories { #expect(told.contains("in \(directory) ("), "\(told)") }
+        try fixture.restart { _ in removeTree(other) }
+        let values = try fixture.connect().values("t", from: 0, partition: partition)
+        #expect(values == ["p\(partition)", "b", "c"])
     }
 }

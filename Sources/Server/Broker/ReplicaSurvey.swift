@@ -28,7 +28,7 @@ struct ReplicaSurvey {
     /// Before it returns, the storage knows for which replicas no log must be made.
     ///
     /// - Parameter image: as the broker's last life left it.
-    /// - Throws: `StartError.log` for a replica with two logs, and where the directories cannot be
+    /// - Throws: `StartError.log` for a replica with conflicting logs, and where the directories cannot be
     ///   remembered.
     init(_ storage: Storage, _ image: MetadataImage, node: BrokerID) throws(StartError) {
         let registered = Set(image.broker(node)?.directories ?? [])
@@ -40,11 +40,14 @@ struct ReplicaSurvey {
                 guard let assigned = partition.directory(on: node) else { continue }
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
                 let isAlone = partition.isr.allSatisfy { $0 == node }
+                if !isComplete { try storage.deleteUnfinishedLogs(of: id) }
                 var places = storage.places(of: id, topic.id)
                 if places.count > 1 {
-                    places = storage.setAsideOthers(id, partition, assigned, places)
+                    let kept = try storage.keepOneLog(
+                        of: id, among: places, assigned: assigned,
+                        hasPeers: partition.replicas.count > 1)
+                    places = [kept]
                 }
-                if places.count > 1 { throw storage.doubled(id, places) }
                 if let place = places.first {
                     let directory = storage.directoryIDs[place]
                     if assigned != directory {
@@ -134,41 +137,11 @@ struct ReplicaSurvey {
 }
 
 extension Storage {
-    /// Of two logs of one replica, keeps the one that the metadata names; where other brokers have the
-    /// records, too. A disk that came back after its replicas were recreated elsewhere leaves such.
-    fileprivate func setAsideOthers(
-        _ id: TopicPartition, _ partition: PartitionImage, _ assigned: UUID128, _ places: [Int]
-    ) -> [Int] {
-        guard partition.replicas.count > 1,
-            let right = places.first(where: { directoryIDs[$0] == assigned })
-        else { return places }
-        var left = [right]
-        for place in places where place != right {
-            do throws(LogError) {
-                let path = try directories[place].setAside(id)
-                world.log(.warn, "an older log of \(id) is kept in \(path): remove it")
-            } catch {
-                left.append(place)
-            }
-        }
-        return left
-    }
-
     /// The directories that hold a log which can be the replica's.
     func places(of partition: TopicPartition, _ topicID: TopicID) -> [Int] {
         directories.indices.filter { index in
             guard let log = directories[index].log(partition) else { return false }
             return log.topicID == topicID || log.topicID == .zero
         }
-    }
-
-    fileprivate func doubled(_ partition: TopicPartition, _ places: [Int]) -> StartError {
-        let named = places.map { index -> String in
-            let size = (try? directories[index].log(partition)?.sizeInBytes).map { "\($0) bytes" }
-            return "in \(directories[index].path) (\(size ?? "damaged"))"
-        }
-        return .log(
-            "partition \(partition) is \(named.joined(separator: " and ")), and only one can be right:"
-                + " move the other \(partition) out of its directory and start again")
     }
 }
