@@ -27,6 +27,9 @@ final class ClusterMember: SideClient, @unchecked Sendable {
     private var joinCount = 0
     /// A heartbeat is still in a lost connection, and may say later that the member has given something up.
     private var hasLostHeartbeat = false
+    /// When the first heartbeat since the last accepted response was sent. It may have started a revocation,
+    /// and with it the rebalance timeout.
+    private var unansweredSince: MonotonicTime?
 
     init(_ name: String, of group: Group, in scene: ClusterScene, seed: UInt64) {
         self.group = group
@@ -63,6 +66,7 @@ final class ClusterMember: SideClient, @unchecked Sendable {
         }
         group.holds.release(allBut: owned, by: memberID)
         let (sent, era, isLeaving) = (scene.agenda.now, era, request.memberEpoch < 0)
+        unansweredSince = unansweredSince ?? sent
         link.ask(term.leader, request, version: 1) { [self] result in
             defer { stepLater() }
             if isLeaving || era != self.era { return }
@@ -86,6 +90,7 @@ final class ClusterMember: SideClient, @unchecked Sendable {
             "the epoch of \(memberID) goes back from \(epoch) to \(response.memberEpoch)")
         epoch = response.memberEpoch
         progress += 1
+        let (before, firstSent) = (owned, unansweredSince.take() ?? sent)
         if let given = response.assignment {
             assignment = OwnedPartitions(given)
             owned = given.topicPartitions.flatMap(\.partitions).sorted().map {
@@ -93,7 +98,9 @@ final class ClusterMember: SideClient, @unchecked Sendable {
             }
         }
         if hasLostHeartbeat { return }
-        let end = sent.adding(milliseconds: Int64(Self.sessionMilliseconds))
+        let isRevoking = !before.allSatisfy(owned.contains)
+        let end = (isRevoking ? firstSent : sent).adding(
+            milliseconds: Int64(Self.sessionMilliseconds))
         let taken = group.holds.give(owned, to: memberID, until: end, now: scene.agenda.now)
         for (partition, holder) in taken {
             scene.judge.accuse("\(partition) was given to \(memberID), and \(holder) still has it")
