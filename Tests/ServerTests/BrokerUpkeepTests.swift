@@ -88,6 +88,7 @@ struct BrokerUpkeepTests {
             guard copies.add(1, ordering: .relaxed).newValue == 2 else { return }
             partition.step(.truncationEnded)
         }
+        defer { broker.disk.newDirectories.observe { _ in } }
         for _ in 0..<2 { try lane.next()() }
         try eventually { partition.currentLog === target.log(partition.id) }
         #expect(copies.load(ordering: .relaxed) == 2)

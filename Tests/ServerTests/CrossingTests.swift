@@ -42,7 +42,11 @@ final class CrossingTests {
             on: loop)
     }
 
-    deinit { network.shutdown(drainMilliseconds: 0) }
+    deinit {
+        network.loops[0].settle()
+        network.shutdown(drainMilliseconds: 0)
+        controller.dropRequests()
+    }
 
     private func append() throws {
         _ = try partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
@@ -146,11 +150,14 @@ final class CrossingTests {
         }
         let steps = StepQueue(home: network.loops[0], among: network.loops, clock: world.clock)
         let topic = try BrokerConfiguration().transactionsTopic
+        var driver: ShardHandle<TransactionShard>?
+        defer { driver?.resign() }
         try partition.truncate(in: partition.generation) { _ in
             try? lone.elect(1, epoch: 7, followers: [2])
-            ShardHandle(
+            driver = ShardHandle(
                 of: partition, loader, steps: steps, topic: topic, cluster: lone.image
-            ) { _, _ in }.start()
+            ) { _, _ in }
+            driver?.start()
             let started = DispatchSemaphore(value: 0)
             steps.run { started.signal() }
             #expect(started.wait(timeout: .now() + .seconds(HangDeadline.seconds)) == .success)

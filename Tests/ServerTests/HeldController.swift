@@ -35,6 +35,9 @@ final class HeldController: ClusterControl {
         _: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
     ) {}
 
+    /// Their completions hold the sender, which holds this.
+    func dropRequests() { calls.withLock { $0 = [] } }
+
     /// Responds to the oldest, and waits until the loop has acted on it. Returns the proposed in-sync set.
     @discardableResult func answer(_ code: ErrorCode) throws -> [Int32] {
         let call = try #require(calls.withLock { $0.isEmpty ? nil : $0.removeFirst() })

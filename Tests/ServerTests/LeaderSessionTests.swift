@@ -203,7 +203,9 @@ extension FetchRequest {
         // The request moves the high watermark of the second partition, when it has read the first.
         let election = Election(of: late)
         led.partition.park(election)
-        let fixture = try HandlerFixture(handler(for: ["late": late, "led": led]))
+        let handler = try handler(for: ["late": late, "led": led])
+        let fixture = try HandlerFixture(handler)
+        defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let client = try fixture.connect()
         let opened = try client.call(
             fetch(by: 2, [("late", 0), ("led", 1)], epoch: 0), version: 12)
@@ -220,8 +222,9 @@ extension FetchRequest {
         for lone in [first, second] { try lone.elect(1, epoch: 6, followers: [2]) }
         let producers = try EventLoopGroup(count: 1, world: .posix(log: CollectedLog()))
         defer { producers.shutdown(drainMilliseconds: 0) }
-        let fixture = try HandlerFixture(
-            handler(for: ["a": first, "b": second], loops: producers.loops))
+        let handler = try handler(for: ["a": first, "b": second], loops: producers.loops)
+        let fixture = try HandlerFixture(handler)
+        defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
         let (follower, other) = (try fixture.connect(), try fixture.connect())
         func settle() throws {
             for _ in 0..<3 { _ = try other.call(fetchRequest("a", from: 0), version: 12) }

@@ -122,7 +122,9 @@ final class StepQueueTests: Sendable {
     @Test("timers run in the order of their deadlines, also one that is set after a later one")
     func timers() throws {
         queue.run { [self] in
-            _ = queue.schedule(at: queue.now.adding(milliseconds: 1 << 40)) { self.note("never") }
+            _ = queue.schedule(at: queue.now.adding(milliseconds: 1 << 40)) { [weak self] in
+                self?.note("never")
+            }
             let now = queue.now
             _ = queue.schedule(at: now.adding(milliseconds: 8)) { self.note("second") }
             _ = queue.schedule(at: now.adding(milliseconds: 2)) { [self] in

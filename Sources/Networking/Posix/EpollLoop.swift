@@ -290,6 +290,8 @@ protocol ReadinessSource: AnyObject {
         let forgotten = (timers, localJobs)
         (timers, localJobs) = (TimerHeap(), [])
         withExtendedLifetime(forgotten) {}
+        // Connections hold their loop, even when they are closed.
+        (unread, unflushed, unflushedNextTurn, awaitingRoom, line) = ([], [], [], [], Queue())
     }
 
     /// Ends the loop when its connections have sent what they owe, at `deadline` at the latest.
