@@ -1,7 +1,8 @@
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import Synchronization
 internal import Testing
+
+@testable import ApusNetworking
 
 /// Time that passes when a test says so.
 final class SteppedClock: Clock {
@@ -34,6 +35,23 @@ struct TurnTests {
         let counts = turns.withLock { Array($0.values) }
         #expect(counts.reduce(0, +) == 30)
         #expect((counts.max() ?? 0) <= 4, "\(counts)")
+    }
+
+    @Test("a loop that ends lets go of a connection that was waiting for its next turn")
+    func endWhileWaiting() throws {
+        let (clock, connections) = (SteppedClock(), Inbox<any Connection>())
+        let fixture = try Fixture(clock: clock) { frame, connection in
+            if frame[0] == 1 { connections.add(connection) }
+        }
+        let client = try fixture.connect()
+        try client.write(framed([1]))
+        weak let connection = try connections.next() as? SocketConnection
+        try #require(connection).home.execute { [connection] in
+            connection?.readNextTurn()
+            connection?.home.drain(until: clock.monotonic())
+        }
+        withExtendedLifetime(client) { fixture.group.shutdown(drainMilliseconds: 0) }
+        #expect(connection == nil)
     }
 
     @Test("a muted connection hands out no frame until it is unmuted; others go on")
