@@ -21,4 +21,19 @@ struct BatchHoldersTests {
         }
         #expect(holders.find(at: 0, of: log).count == (losesPower ? 3 : 0))
     }
+
+    @Test("a follower is a former holder only of what it had when it lost power")
+    func followerLosesBatch() throws {
+        let field = try ClusterField()
+        let leader = try field.leader()
+        let holders = BatchHolders(among: field.scene.nodes, leader: leader)
+        try field.insist(field.records(0..<1))
+        try field.requireEqualReplicas()
+        field.node(leader % 3 + 1).losePower(.nothing)
+        try field.insist(field.records(1..<2))
+        let log = "\(ClusterField.partition)"
+        #expect(holders.find(at: 0, of: log).count == 2)
+        #expect(holders.findIncludingFormer(at: 0, of: log).count == 3)
+        #expect(holders.findIncludingFormer(at: 1, of: log).count == 2)
+    }
 }

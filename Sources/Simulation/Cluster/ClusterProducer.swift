@@ -15,11 +15,13 @@ internal import ApusWireProtocol
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class ClusterProducer: @unchecked Sendable {
+    private typealias Response = ProduceResponse.PartitionProduceResponse
+
     let number: Int32
     private let partition: Int
     private let isIdempotent: Bool
     private let link: ClusterLink
-    private let scene: (judge: Judge, clock: any Clock)
+    private let scene: (judge: Judge, clock: any Clock, trace: (any LogSink)?)
     private let nodes: [SimulatedNode]
     private var random: SeededRandom
     private var identity: RecordBatchBuilder.Producer?
@@ -43,7 +45,7 @@ final class ClusterProducer: @unchecked Sendable {
         self.number = number
         self.partition = partition
         self.isIdempotent = isIdempotent
-        self.scene = (scene.judge, scene.agenda.clock)
+        self.scene = (scene.judge, scene.agenda.clock, scene.trace)
         nodes = scene.nodes
         random = SeededRandom(seed: seed)
         pace = [5...50, 20...300, 100...1000][random.below(3)]
@@ -103,10 +105,30 @@ final class ClusterProducer: @unchecked Sendable {
         request.acks = isIdempotent ? -1 : 1
         request.timeoutMs = [300, 2000, 10_000][random.below(3)]
         let (era, standing) = (history.era, standing)
-        let holders = BatchHolders(among: nodes, leader: link.known[partition]?.leader ?? -1)
+        let leader = link.known[partition]?.leader ?? -1
+        let holders = BatchHolders(among: nodes, leader: leader)
+        let isDeposed = link.isDeposed(leader, asLeaderOf: partition)
         link.askLeader(of: partition, request, version: 12) { [weak self] result in
-            self?.answered(batch, result, era, standing, holders)
+            let response = try? result.get().responses.first?.partitionResponses.first
+            self?.trace(batch, sentTo: leader, response)
+            // A deposed leader lacks what its successors accepted: see docs/limits.md.
+            if isDeposed, response?.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue {
+                self?.repeatLater()
+                return
+            }
+            self?.answered(batch, response, era, standing, holders)
         }
+    }
+
+    private func trace(_ sent: ProducerBatch, sentTo leader: Int32, _ response: Response?) {
+        guard let trace = scene.trace, let identity else { return }
+        let result = response.map {
+            $0.errorCode == 0 ? "offset \($0.baseOffset)" : "error \($0.errorCode)"
+        }
+        trace(
+            .debug,
+            "\(sent.first) to \(history.name) at node \(leader), with producer id \(identity.id) and "
+                + "sequence \(sent.baseSequence ?? -1): \(result ?? "no response")")
     }
 
     /// What the newest metadata says of the partition.
@@ -124,7 +146,8 @@ final class ClusterProducer: @unchecked Sendable {
         guard let before, before.isr.count < link.topic.minimumInSync else { return }
         let able = before.isr + before.eligibleLeaderReplicas
         let holders = found.find(at: offset, of: history.name)
-        if holders.count >= link.topic.minimumInSync, holders.isSuperset(of: able) { return }
+        let confirmed = holders.union(found.findIncludingFormer(at: offset, of: history.name))
+        if confirmed.count >= link.topic.minimumInSync, holders.isSuperset(of: able) { return }
         // Should others have joined, the metadata says so soon.
         link.later(Self.settling...Self.settling) { [weak self] in
             guard let self, standing?.partitionEpoch == before.partitionEpoch else { return }
@@ -135,10 +158,9 @@ final class ClusterProducer: @unchecked Sendable {
     }
 
     private func answered(
-        _ sent: ProducerBatch, _ result: Result<ProduceResponse, LinkLost>, _ era: Int,
+        _ sent: ProducerBatch, _ answer: Response?, _ era: Int,
         _ standing: PartitionImage?, _ holders: BatchHolders
     ) {
-        let answer = try? result.get().responses.first?.partitionResponses.first
         guard isIdempotent else {
             // It is not sent twice.
             batch = nil

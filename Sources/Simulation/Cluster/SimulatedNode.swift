@@ -60,6 +60,8 @@ final class SimulatedNode: @unchecked Sendable {
     /// How often it was started.
     private(set) var runs: UInt64 = 0
     private(set) var powerLossCount = 0
+    /// What it had written, synced or not, when it last lost power.
+    private(set) var contentAtPowerLoss = DiskState()
     /// When its last pause ended, or will.
     private var pauseEnd = MonotonicTime(nanoseconds: 0)
 
@@ -249,6 +251,7 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// The machine goes dark, and tells nobody. `survival` says what is on its disk then.
     func losePower(_ survival: Survival) {
+        contentAtPowerLoss = content
         switch state {
         case .down(let content): state = .down(content.after(survival))
         case .up(let run, _): end(run, nil, survival)
