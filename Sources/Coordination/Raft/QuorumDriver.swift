@@ -61,7 +61,9 @@ package final class QuorumDriver: Sendable {
         var stalledWrites = 0
         /// The last leader that announced itself while the machine took no requests for want of room.
         var announced: QuorumRequest.BeginEpoch?
-        var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void] = [:]
+        /// nil once the quorum has stopped or lost its log: no response will come, and a reply may refer to
+        /// this driver.
+        var replies: [QuorumTicket: @Sendable (QuorumReply) -> Void]? = [:]
         var lastTicket: UInt64 = 0
         var stopped: (@Sendable () -> Void)?
         /// For the machine's deadline.
@@ -167,9 +169,10 @@ package final class QuorumDriver: Sendable {
                 let answer = QuorumAnswer(error: .unknownLeaderEpoch, epoch: .zero, leader: nil)
                 return reply(complete(answer))
             }
+            if state.replies == nil { return }
             state.lastTicket += 1
             let ticket = QuorumTicket(state.lastTicket)
-            state.replies[ticket] = reply
+            state.replies?[ticket] = reply
             step(.request(ticket, request))
         }
     }
@@ -202,11 +205,16 @@ package final class QuorumDriver: Sendable {
     /// another one leads, or a few seconds later. From any thread.
     package func stop(_ done: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
-            if isLost { return done() }
+            if state.replies == nil { return done() }
             state.stopped = done
             step(.stopAsked)
             noteVotersGone()
         }
+    }
+
+    private func finishStopping() {
+        state.replies = nil
+        state.stopped.take()?()
     }
 
     /// Between two checks which voters are left.
@@ -313,7 +321,7 @@ package final class QuorumDriver: Sendable {
                 request, to: destination, among: machine.otherVoters,
                 within: machine.settings.requestTimeout, deliver)
         case .answer(let ticket, let answer):
-            guard let reply = state.replies.removeValue(forKey: ticket) else { return }
+            guard let reply = state.replies?.removeValue(forKey: ticket) else { return }
             if case .snapshot(let piece) = answer.result {
                 complete(answer, with: piece, reply)
             } else {
@@ -331,7 +339,7 @@ package final class QuorumDriver: Sendable {
         case .leadershipBegan(let epoch):
             state.notices.append(.began(epoch, committed: machine.highWatermark ?? .zero))
         case .leadershipEnded(let epoch): state.notices.append(.ended(epoch))
-        case .stopped: state.stopped.take()?()
+        case .stopped: finishStopping()
         case .reportViolation(let text): log.world.log(.error, "metadata quorum: \(text)")
         }
     }
@@ -359,7 +367,7 @@ package final class QuorumDriver: Sendable {
     /// A node that is stopping does not wait: it has promised nothing that rests on the write.
     private func waitForRoom(_ retry: @escaping () -> Void) {
         state.stalledWrites += 1
-        if let stopped = state.stopped.take() { return stopped() }
+        if state.stopped != nil { return finishStopping() }
         scope.schedule(after: Self.fullDiskPause, retry)
     }
 
@@ -430,7 +438,7 @@ package final class QuorumDriver: Sendable {
         announceResignation()
         observer?.logLost(reason)
         reportFailure(reason)
-        state.stopped.take()?()
+        finishStopping()
     }
 
     /// Tells the other voters to elect a new leader, so that they need not wait for a timeout. All other

@@ -1,9 +1,11 @@
+import ApusCoordination
 import ApusPrimitives
-import ApusServer
 import ApusWireProtocol
 import Glibc
 import LogCore
 import Testing
+
+@testable import ApusServer
 
 /// `APUS_NODE_CYCLES=1000` runs so many cycles of a single node, and a twentieth as many of a cluster.
 /// Without it there are three, of a single node.
@@ -13,6 +15,23 @@ struct NodeLeakTests {
     func cycles() async {
         // In a process of its own, where no other test starts threads.
         await #expect(processExitsWith: .success) { try await NodeCycles().check() }
+    }
+
+    @Test("a stopped quorum does not keep a request that it will never respond to")
+    func requestAfterStop() throws {
+        let cluster = try ClusterFixture(of: 1)
+        try cluster.start([1])
+        let member = try #require(cluster.nodes[1]).member
+        let events = LockedLines()
+        member.quorum.stop { events.append("stopped") }
+        try eventually { events.all == ["stopped"] }
+        weak var watched: LockedLines?
+        do {
+            let captured = LockedLines()
+            watched = captured
+            member.quorum.serve(.kraftVersions) { _ in withExtendedLifetime(captured) {} }
+        }
+        try eventually { watched == nil }
     }
 }
 
