@@ -220,6 +220,22 @@ struct LogDirectoriesTests {
         #expect(try directories.flatMap(files.list).count { $0.hasSuffix("-stray") } == 1)
     }
 
+    @Test(
+        "a copy that has only the last, empty segment does not replace the log", arguments: [0, 1])
+    func partialCopy(home: Int) throws {
+        let (fixture, directories) = try filled()
+        let (partition, own, copy) = try paths(directories, home: home)
+        try fixture.restart { _ in
+            try copyTree(own, to: copy)
+            for name in try files.list(copy) where name.hasPrefix("00000000000000000000.") {
+                try files.remove("\(copy)/\(name)")
+            }
+            _ = try files.open("\(copy)/00000000000000000001.log", .replace)
+        }
+        let values = try fixture.connect().values("t", from: 0, partition: partition)
+        #expect(values == ["p\(partition)"])
+    }
+
     private func forgetFlushes(in directories: [String]) throws {
         for directory in directories {
             try files.remove("\(directory)/.kafka_cleanshutdown")
