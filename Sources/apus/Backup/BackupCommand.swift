@@ -8,36 +8,48 @@ struct BackupCommand: ClusterCommand {
 
         Copies a running cluster: topics, settings, ACLs, quotas, committed records and
         group offsets. Every transaction is in the backup as a whole or not at all.
-        Run it again to copy what is new and drop what the cluster has deleted. If it
-        fails or is killed, the directory still holds the last backup.
-        --timeout applies to each request.
+        Run it again to copy what is new. Deleted topics stay in the backup as kept
+        copies until you prune them. If it fails or is killed, the directory still
+        holds the last backup. --timeout applies to each request.
 
           --full                  copies all records again
+          --accept-loss           goes on although the cluster has lost its history,
+                                  and keeps a copy of the last backup
           --transaction-wait T    how long to wait for an open transaction; default 16m
+          --prune N               only removes kept copy N; may be repeated
+          --prune-older-than T    only removes the copies that were kept for that long
 
           $ apus backup /mnt/backups/kafka
+          $ apus backup /mnt/backups/kafka --prune-older-than 30d
 
         """
 
-    static let options = [Option("--full"), Option("--transaction-wait", "T")]
+    static let options =
+        [Option("--full"), Option("--accept-loss"), Option("--transaction-wait", "T")]
+        + BackupPruning.options
 
     private let path: String
-    private let isFull: Bool
-    private let transactionWait: Int64
+    private let request: BackupRun.Request
+    private let pruning: BackupPruning?
 
     init(_ options: Options) throws(UsageError) {
         path = try options.directory()
-        isFull = options.has("--full")
-        // A minute more than the default of transaction.max.timeout.ms.
-        transactionWait = try options.timeSpan("--transaction-wait") ?? 16 * 60_000
+        pruning = try BackupPruning(options)
+        request = BackupRun.Request(
+            isFull: options.has("--full"), acceptsLoss: options.has("--accept-loss"),
+            // A minute more than the default of transaction.max.timeout.ms.
+            transactionWait: try options.timeSpan("--transaction-wait") ?? 16 * 60_000)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         do {
+            if let pruning {
+                try pruning.run(in: path, session)
+                return .success
+            }
             let directory = try ClusterBackupDirectory(writing: path, session.shell.files)
             defer { withExtendedLifetime(directory) {} }
-            let (backup, copied) = try await BackupRun.run(
-                into: directory, isFull: isFull, transactionWait: transactionWait, session)
+            let (backup, copied) = try await BackupRun.run(into: directory, request, session)
             write(backup, copied: Int64(copied), session)
             return .success
         } catch let error as FileError {
@@ -47,12 +59,13 @@ struct BackupCommand: ClusterCommand {
     }
 
     private func write(_ backup: ClusterBackup, copied: Int64, _ session: ClusterSession) {
-        let total = backup.files.reduce(0) { $0 + Int64($1.size) }
+        let total = backup.byteCount
         let (topics, secrets) = (backup.userTopics.count, backup.settings.secrets)
         guard session.usesJSON else {
             let sizes = [copied, total].map { Cell.bytes($0).shown(isHuman: true) }
             session.output.write(
                 "\(topics.counted("topic")) backed up: \(sizes[0]) copied, \(sizes[1]) in all\n")
+            backup.kept.write(to: session.output)
             if secrets.isEmpty { return }
             return session.output.write(
                 "\(secrets.count.counted("secret")) left out; apus restore --check lists them\n")
@@ -63,6 +76,7 @@ struct BackupCommand: ClusterCommand {
         object.add("copiedBytes", copied)
         object.add("bytes", total)
         object.add("secrets", Int64(secrets.count))
+        object.add(kept: backup.kept, session.output)
         object.end()
     }
 }

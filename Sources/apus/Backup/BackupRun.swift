@@ -12,7 +12,21 @@ internal import ApusWireProtocol
 /// 4. Ask `TransactionCut` which of the latest transactions to leave out.
 ///
 /// If the cluster changes in a way that spoils the cut, the next attempt goes on from what was copied.
+/// At the end, `BackupLosses` keeps what the last backup had and this one lacks.
 struct BackupRun {
+    /// What the command line asks for.
+    struct Request {
+        /// Whether to copy everything again.
+        let isFull: Bool
+        /// Whether to go on although the cluster has lost its history.
+        let acceptsLoss: Bool
+        /// In milliseconds.
+        let transactionWait: Int64
+
+        /// Whether to go on although records are lost, or a topic is hidden from the user.
+        var acceptsPartialLoss: Bool { isFull || acceptsLoss }
+    }
+
     /// Why an attempt has to be repeated.
     struct Interference: Error {
         let reason: String
@@ -26,19 +40,19 @@ struct BackupRun {
 
     private let session: ClusterSession
     private let directory: ClusterBackupDirectory
-    private let isFull: Bool
+    private let request: Request
+    private var losses: BackupLosses
     private var copier: RecordCopier
     private var cluster: Cluster { session.cluster }
 
-    /// - Parameter isFull: whether to copy everything again.
     /// - Returns: the new manifest, and how many bytes were copied.
     static func run(
-        into directory: ClusterBackupDirectory, isFull: Bool, transactionWait: Int64,
-        _ session: ClusterSession
+        into directory: ClusterBackupDirectory, _ request: Request, _ session: ClusterSession
     ) async throws -> (backup: ClusterBackup, copiedBytes: Int) {
         let metadata = try await session.cluster.describe(topics: nil)
         let clusterID = metadata.clusterID ?? ""
-        let previous = try directory.manifest() ?? ClusterBackup(clusterID: clusterID)
+        let previous =
+            try directory.manifest(note: session.note) ?? ClusterBackup(clusterID: clusterID)
         guard previous.clusterID.exact == clusterID.exact else {
             throw BackupFailure(
                 "\(directory.path) is a backup of cluster \(previous.clusterID), and this is cluster "
@@ -53,14 +67,16 @@ struct BackupRun {
         // After a failure this gives the space back. If it fails too, the next run does it.
         defer { try? directory.removeUnlisted() }
         var run = BackupRun(
-            session: session, directory: directory, isFull: isFull,
-            copier: RecordCopier(previous, directory, transactionWait: transactionWait, session))
-        try await run.forgetUnusableRecords()
+            session: session, directory: directory, request: request,
+            losses: BackupLosses(since: previous, in: directory.path, request),
+            copier: RecordCopier(
+                previous, directory, transactionWait: request.transactionWait,
+                acceptsLoss: request.acceptsPartialLoss, session))
+        try await run.markUnusableRecords()
         run.copier.backup.settings = try await ClusterSettings(
             of: Admin(session.cluster), note: session.note)
         try await run.copyConsistently()
-        run.copier.backup.id = .random(PosixRandom())
-        try directory.commit(run.copier.backup, written: run.copier.writtenFiles)
+        try run.commit()
         for name in run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()) {
             session.note(
                 "topic \"\(name)\" was compacted while it was copied, so a restore may bring "
@@ -69,7 +85,23 @@ struct BackupRun {
         return (run.copier.backup, run.copier.copiedBytes)
     }
 
-    private mutating func forgetUnusableRecords() async throws {
+    private mutating func commit() throws {
+        copier.backup.id = .random(PosixRandom())
+        let notes = losses.keep(
+            in: &copier.backup, lostPartitions: copier.lostPartitions, at: cluster.clock.wall())
+        try directory.commit(copier.backup, written: copier.writtenFiles)
+        notes.forEach(session.note)
+        for copy in copier.backup.kept {
+            guard let file = try copy.backup.files.first(where: { try !directory.has($0) }) else {
+                continue
+            }
+            session.note(
+                "kept copy \(copy.number) is damaged: \(directory.path(of: file)) is missing or too short"
+            )
+        }
+    }
+
+    private mutating func markUnusableRecords() async throws {
         let (now, before) = (cluster.clock.wall(), copier.backup.topics)
         if before.isEmpty { return }
         let current = try await Admin(cluster).settings(of: before.map(\.name))
@@ -78,7 +110,8 @@ struct BackupRun {
             var changed = topic
             changed.settings = (try? current[topic.name]?.get())?.values { _ in true } ?? [:]
             // Starting again also drops the values that compaction has removed.
-            let isStale = isFull || [topic, changed].contains { $0.mayLackTombstones(at: now) }
+            let isStale =
+                request.isFull || [topic, changed].contains { $0.mayLackTombstones(at: now) }
             if isStale { copier.backup.topics[index].copiedSince = now }
             for partition in topic.partitions {
                 let lost = try copier.backup[partition].files.first { try !directory.has($0) }
@@ -87,7 +120,7 @@ struct BackupRun {
                         "\(directory.path(of: lost)) is missing or too short; copying \(partition) again"
                     )
                 }
-                if isStale || lost != nil { copier.forgetRecords(of: partition) }
+                if isStale || lost != nil { copier.copyAgain(partition) }
             }
         }
     }
@@ -119,7 +152,7 @@ struct BackupRun {
         let stable = try await cluster.offsets(of: partitions, at: .latestStable)
         let ends = try await cluster.offsets(of: partitions, at: .latest)
         try await expectUnchanged(topics)
-        try copier.expectLogs(from: starts, to: ends)
+        try await copier.expectLogs(from: starts, to: ends)
         try await copier.copy(to: stable)
 
         let time = cluster.clock.wall()
@@ -176,8 +209,11 @@ struct BackupRun {
         }
     }
 
-    /// Makes the manifest list these topics. Records are kept for those whose id is the same.
+    /// Makes the manifest list these topics. Copying continues for those whose id is the same.
     private mutating func adopt(_ topics: [ClusterMetadata.Topic]) async throws {
+        let unlisted = Set(losses.previous.topics.map(\.name)).subtracting(topics.map(\.name))
+        let hidden = try await hiddenTopics(among: unlisted)
+        try losses.compare(with: topics, hidden: hidden)
         let settings =
             topics.isEmpty ? [:] : try await Admin(cluster).settings(of: topics.map(\.name))
         var known = Dictionary(copier.backup.topics.map { ($0.name, $0) }) { $1 }
@@ -185,6 +221,9 @@ struct BackupRun {
             let all = try (settings[topic.name] ?? .failure(.missing(.topic(topic.name)))).get()
             let same =
                 known[topic.name]?.id == topic.id ? known.removeValue(forKey: topic.name) : nil
+            for partition in same?.partitions.dropFirst(topic.partitions.count) ?? [] {
+                try copier.handleLoss(in: partition)
+            }
             return ClusterBackup.Topic(
                 name: topic.name, id: topic.id,
                 partitionCount: Int32(clamping: topic.partitions.count),
@@ -196,17 +235,7 @@ struct BackupRun {
                     $0.source != .own && ClusterBackup.Topic.keptDefaults.contains($0.name)
                 }, copiedSince: same?.copiedSince ?? cluster.clock.wall())
         }
-        let hidden = try await hiddenTopics(among: Set(known.keys).subtracting(topics.map(\.name)))
-        if let name = hidden.min(), !isFull {
-            throw BackupFailure(
-                "the backup has topic \"\(name)\", which this user may not describe; allow that, "
-                    + "or add --full to drop the topic from the backup")
-        }
-        for (name, topic) in known.sorted(by: { $0.key < $1.key }) {
-            let fate = hidden.contains(name) ? "is hidden from this user" : "was deleted"
-            session.note("topic \"\(name)\" \(fate); its records are removed from the backup")
-            for partition in topic.partitions { copier.forgetRecords(of: partition) }
-        }
+        for partition in known.values.flatMap(\.partitions) { copier.forgetRecords(of: partition) }
         copier.backup.topics = adopted
         let listed = Set(adopted.flatMap(\.partitions))
         copier.backup.partitions = copier.backup.partitions.filter { listed.contains($0.key) }

@@ -13,11 +13,17 @@ struct RecordCopier {
     var backup: ClusterBackup
     private(set) var writtenFiles: Set<UInt32> = []
     private(set) var copiedBytes = 0
+    /// The partitions of which the backup had records that the cluster has lost.
+    private(set) var lostPartitions: Set<TopicPartition> = []
 
     private let directory: ClusterBackupDirectory
     private let session: ClusterSession
     /// How long to wait for an open transaction, in milliseconds.
     private let transactionWait: Int64
+    /// Whether lost records make it copy the partition again. Otherwise they make it throw.
+    private let acceptsLoss: Bool
+    /// The partitions that `expectLogs` is going to forget.
+    private var outdated: Set<TopicPartition> = []
     /// The partitions whose `lastBatch` is from an earlier run, and has not been found again yet.
     private var unconfirmed: Set<TopicPartition>
     /// The topics in which compaction has removed records after some that were copied earlier.
@@ -36,8 +42,9 @@ struct RecordCopier {
 
     init(
         _ backup: ClusterBackup, _ directory: ClusterBackupDirectory, transactionWait: Int64,
-        _ session: ClusterSession
+        acceptsLoss: Bool = false, _ session: ClusterSession
     ) {
+        self.acceptsLoss = acceptsLoss
         self.backup = backup
         self.directory = directory
         self.transactionWait = transactionWait
@@ -49,7 +56,11 @@ struct RecordCopier {
     mutating func forgetRecords(of partition: TopicPartition) {
         backup.partitions[partition] = nil
         unconfirmed.remove(partition)
+        outdated.remove(partition)
     }
+
+    /// Like `forgetRecords`, but only after the records have been compared with the cluster's log.
+    mutating func copyAgain(_ partition: TopicPartition) { outdated.insert(partition) }
 
     /// The topics in which a tombstone may have expired after its key's value was copied.
     func topicsThatMayLackTombstones(at now: Timestamp) -> [String] {
@@ -57,18 +68,31 @@ struct RecordCopier {
             .map(\.name)
     }
 
-    /// Drops what the cluster has deleted. Throws if a log ends before what the backup has of it.
+    /// Compares the logs with what the backup has of them. Drops the records before their starts, and
+    /// those that are to be copied again.
     mutating func expectLogs(
         from starts: [TopicPartition: Offset], to ends: [TopicPartition: Offset]
-    ) throws {
-        for (partition, end) in ends where end < backup[partition].end { throw lost(partition) }
+    ) async throws {
+        for (partition, end) in ends where end < backup[partition].end {
+            try handleLoss(in: partition)
+        }
         for (partition, start) in starts { backup[partition].advanceStart(to: start) }
+        // This fetches only the last batch of each, which shows whether the log is still the same.
+        try await copy(to: Dictionary(outdated.map { ($0, backup[$0].end) }) { $1 })
+        for partition in outdated {
+            forgetRecords(of: partition)
+            backup[partition].advanceStart(to: starts[partition] ?? .zero)
+        }
     }
 
-    private func lost(_ partition: TopicPartition) -> BackupFailure {
-        BackupFailure(
-            "the backup has records of \(partition) that the cluster has lost; name a new directory "
-                + "to keep them, or add --full to replace them")
+    /// Throws, or forgets the partition's records if the loss is accepted.
+    mutating func handleLoss(in partition: TopicPartition) throws {
+        guard acceptsLoss else {
+            throw BackupFailure.loss(
+                "the backup has records of \(partition) that the cluster has lost", directory.path)
+        }
+        lostPartitions.insert(partition)
+        forgetRecords(of: partition)
     }
 
     /// Copies up to the last of the samples, and returns what is known of the transactions on the way.
@@ -205,10 +229,12 @@ struct RecordCopier {
             if header.nextOffset <= before { continue }
             let identity = ClusterBackup.BatchIdentity(
                 offset: header.baseOffset, checksum: header.crc)
-            if unconfirmed.remove(partition) != nil, last != nil {
+            if unconfirmed.remove(partition) != nil, let last {
                 if identity == last { continue }
                 // Compaction rewrites batches. Otherwise the log was truncated, and has grown again.
-                guard isCompacted else { throw lost(partition) }
+                if !isCompacted || !header.mayBeCompacted(from: last) {
+                    try handleLoss(in: partition)
+                }
                 forgetRecords(of: partition)
                 return .advanced
             }
@@ -235,5 +261,14 @@ struct RecordCopier {
         let isBlocked =
             data.lastStableOffset <= before.rawValue && data.highWatermark > before.rawValue
         return isBlocked ? .blocked : .stalled(nil)
+    }
+}
+
+extension RecordBatchHeader {
+    /// Whether compaction can explain that a fetch for `original` returns this batch. It removes
+    /// batches and records and sets delete horizons, but never changes where a batch begins.
+    fileprivate func mayBeCompacted(from original: ClusterBackup.BatchIdentity) -> Bool {
+        guard baseOffset == original.offset else { return baseOffset > original.offset }
+        return recordCount <= lastOffsetDelta || deleteHorizon != nil
     }
 }

@@ -30,6 +30,7 @@ internal import Testing
         let forced = await source.run("backup \(path) --full")
         #expect(forced.code == .success && !forced.errors.contains("was deleted"))
         #expect(try await checkedRecords(in: path) == 0)
+        #expect(try await checkedRecords(in: path, "--kept", "1") == 1)
     }
 
     @Test("a batch larger than its topic's segments is restored, and so are the compaction delays")

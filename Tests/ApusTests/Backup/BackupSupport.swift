@@ -216,7 +216,28 @@ extension Desk {
 }
 
 /// The number of records that `restore --check` finds; nil if it refuses the backup.
-func checkedRecords(in path: String) async throws -> Int? {
-    let outcome = await apus("restore", path, "--check", "--json", at: TestBroker.nobody)
-    return try outcome.objects().first?["records"] as? Int
+func checkedRecords(in path: String, _ options: String...) async throws -> Int? {
+    let arguments = ["restore", path, "--check", "--json"] + options
+    return try await apus(arguments, at: TestBroker.nobody).objects().first?["records"] as? Int
+}
+
+/// The topics of `restore --list`. Those of a kept copy have its number in front.
+func listed(_ path: String) async throws -> [String] {
+    try await apus("restore", path, "--list", "--json", at: TestBroker.nobody).objects().map {
+        (($0["kept"] as? Int).map { "\($0) " } ?? "") + ($0["topic"] as? String ?? "")
+    }
+}
+
+/// The files in and below a directory, by their paths.
+func contents(of path: String) throws -> [String: Bytes] {
+    let files = PosixFileSystem()
+    var found: [String: Bytes] = [:]
+    for child in try files.list(path).map({ "\(path)/\($0)" }) {
+        if try files.attributes(child)?.kind == .directory {
+            found.merge(try contents(of: child)) { $1 }
+        } else {
+            found[child] = try files.readAll(child, limit: 1 << 30)
+        }
+    }
+    return found
 }

@@ -200,7 +200,7 @@ internal import Testing
         await source("produce a", input: "1\n")
         await source("produce b", input: "1\n")
         await source("backup \(path)")
-        // One file grows, one is removed and one is new.
+        // One file grows, one is kept and one is new.
         await source("produce a", input: "2\n")
         await source("topic delete b --execute")
         await source("topic create c")
@@ -214,7 +214,8 @@ internal import Testing
             let changes = files.history.filter { !$0.hasPrefix("read") }
             if changes.count <= limit {
                 let commit = try #require(changes.firstIndex { $0.hasPrefix("rename") })
-                for write in changes where write.hasPrefix("write") {
+                // Only the second manifest is written after the first.
+                for write in changes where write.hasPrefix("write") && !write.contains(".copy") {
                     #expect(changes[..<commit].contains("sync" + write.dropFirst(5)))
                 }
                 break
@@ -222,7 +223,7 @@ internal import Testing
             #expect(outcome.code == .io || found.last == 4)
             await source("backup \(copy.path)")
             #expect(try await checkedRecords(in: copy.path) == 4)
-            #expect(try copy.names(in: "records").count == 2)
+            #expect(try copy.names(in: "records").count == 3)
         }
         #expect(
             found.first == 2 && found.drop { $0 == 2 }.allSatisfy { $0 == 4 } && found.last == 4)
@@ -235,13 +236,14 @@ internal import Testing
         await source("backup \(path)")
         let target = try Desk.forBackups()
         let file = "records/0.batches"
+        let manifests = ["apus-cluster-backup", "apus-cluster-backup.copy"]
         let damages: [(Place) throws -> Void] = [
             // The offset and the length are outside a batch's own checksum.
             { try $0.flip(file, at: 7) }, { try $0.flip(file, at: 8) },
             { try $0.flip(file, at: 65) },
             { try $0.cut(file, to: 30) }, { try $0.remove(file) },
-            { try $0.flip("apus-cluster-backup", at: 40) },
-            { try $0.cut("apus-cluster-backup", to: 0) },
+            { for name in manifests { try $0.flip(name, at: 40) } },
+            { for name in manifests { try $0.cut(name, to: 0) } },
         ]
         for (number, damage) in damages.enumerated() {
             let copy = try Place(copying: path)

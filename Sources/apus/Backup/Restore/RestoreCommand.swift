@@ -12,28 +12,44 @@ struct RestoreCommand: ClusterCommand {
         Start clients only after it has finished. --timeout applies to each request.
 
           --check                 only reads and checks the backup; needs no cluster
+          --list                  only lists the topics of the backup and of its kept
+                                  copies; needs no cluster
+          --kept N                restores kept copy N instead of the latest backup
 
           $ apus restore /mnt/backups/kafka --check
           $ apus restore /mnt/backups/kafka -b new-cluster:9092
 
         """
 
-    static let options = [Option("--check")]
+    static let options = [Option("--check"), Option("--list"), Option("--kept", "N")]
 
     private let path: String
     private let onlyChecks: Bool
+    private let onlyLists: Bool
+    private let kept: UInt32?
 
     init(_ options: Options) throws(UsageError) {
         path = try options.directory()
+        try options.refuse("--list", with: "--check", "--kept")
         onlyChecks = options.has("--check")
+        onlyLists = options.has("--list")
+        kept = try options.number("--kept", in: 1...UInt32.max)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         do {
             let directory = try ClusterBackupDirectory(reading: path, session.shell.files)
             defer { withExtendedLifetime(directory) {} }
-            guard let backup = try directory.manifest() else {
-                throw BackupFailure("\(path) has no complete backup of a cluster")
+            let manifest = try directory.completeManifest(note: session.note)
+            if onlyLists {
+                BackupListing.write(manifest, session)
+                return .success
+            }
+            let backup = try kept.map { try manifest.keptCopy($0).backup } ?? manifest
+            if kept == nil, !manifest.kept.isEmpty {
+                session.note(
+                    "this leaves out \(manifest.kept.countedCopies("kept ")); see --list and --kept"
+                )
             }
             // Reading the backup may take long, so a wrong cluster is refused first.
             if !onlyChecks { _ = try await RestoreMarker.find(for: backup, in: session.cluster) }

@@ -2,16 +2,41 @@ internal import ApusClient
 internal import ApusPrimitives
 
 // The manifest's file: a signature, a version, the fields in Kafka's compact encoding, and a CRC-32C
-// of all that.
+// of all that. Version 2 adds the kept copies. A backup that never had one is written as version 1,
+// which earlier releases can read.
 
 extension ClusterBackup {
     private static let signature = Bytes("apus cluster backup\n")
-    private static let version: Int16 = 1
+    private static let versions: ClosedRange<Int16> = 1...2
+
+    /// The manifest is intact, but this release cannot read it.
+    struct LaterVersion: Error, CustomStringConvertible {
+        let path: String
+        var description: String { "\(path) was written by a later release of apus; use that one" }
+    }
 
     func encoded() -> Bytes {
         var writer = ByteWriter()
         writer.write(raw: Self.signature)
-        writer.write(Self.version)
+        let version: Int16 = nextKept == 1 ? 1 : 2
+        writer.write(version)
+        encodeContents(into: &writer)
+        if version >= 2 {
+            writer.write(nextKept)
+            writer.write(list: kept) { writer, copy in
+                writer.write(copy.number)
+                writer.write(copy.keptAt.rawValue)
+                copy.backup.encodeContents(into: &writer)
+            }
+        }
+        writer.write(UInt32(0))
+        let bytes = writer.finish()
+        let body = bytes.slice(0..<bytes.count - 4)
+        bytes.overwrite(CRC32C.checksum(body), at: body.count)
+        return bytes
+    }
+
+    private func encodeContents(into writer: inout ByteWriter) {
         writer.write(id)
         writer.write(text: clusterID)
         writer.write(time.rawValue)
@@ -26,11 +51,6 @@ extension ClusterBackup {
             writer.write(topic.copiedSince.rawValue)
             writer.write(list: topic.partitions) { self[$1].encode(into: &$0) }
         }
-        writer.write(UInt32(0))
-        let bytes = writer.finish()
-        let body = bytes.slice(0..<bytes.count - 4)
-        bytes.overwrite(CRC32C.checksum(body), at: body.count)
-        return bytes
     }
 
     init(decoding bytes: Bytes, at path: String) throws {
@@ -40,10 +60,25 @@ extension ClusterBackup {
             bytes.load(at: body.count, as: UInt32.self) == CRC32C.checksum(body)
         else { throw BackupFailure.damaged(path, "its checksum does not match") }
         var reader = ByteReader(body.slice(Self.signature.count..<body.count))
-        guard try reader.readInt16() == Self.version else {
-            throw BackupFailure("\(path) was written by a later release of apus; use that one")
+        let version = try reader.readInt16()
+        guard Self.versions.contains(version) else { throw LaterVersion(path: path) }
+        do { self = try Self.read(version: version, from: &reader) } catch {
+            throw BackupFailure.damaged(path, "\(error)")
         }
-        do { try self.init(from: &reader) } catch { throw BackupFailure.damaged(path, "\(error)") }
+    }
+
+    private static func read(version: Int16, from reader: inout ByteReader) throws -> Self {
+        var backup = try Self(from: &reader)
+        if version >= 2 {
+            backup.nextKept = try reader.readUInt32()
+            backup.kept = try reader.readList {
+                try KeptCopy(
+                    number: $0.readUInt32(), keptAt: Timestamp($0.readInt64()),
+                    backup: ClusterBackup(from: &$0))
+            }
+        }
+        try reader.expectEnd()
+        return backup
     }
 
     private init(from reader: inout ByteReader) throws {
@@ -62,7 +97,6 @@ extension ClusterBackup {
             partitions.merge(zip(topic.partitions, stored)) { $1 }
             topics.append(topic)
         }
-        try reader.expectEnd()
     }
 }
 

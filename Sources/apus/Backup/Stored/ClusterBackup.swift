@@ -12,6 +12,14 @@ struct BackupFailure: Error, CustomStringConvertible {
     static func damaged(_ path: String, _ reason: some CustomStringConvertible) -> BackupFailure {
         BackupFailure("\(path) is damaged: \(reason)")
     }
+
+    /// The cluster has lost something that the backup in `path` has.
+    static func loss(_ what: String, _ path: String) -> BackupFailure {
+        BackupFailure(
+            "\(what), so the backup is unchanged. To recover, run apus restore \(path) against an "
+                + "empty cluster. To back up this cluster as it is, name a new directory, or add "
+                + "--accept-loss once, which keeps a copy of the last backup")
+    }
 }
 
 /// The manifest of a backup: everything but the records, and which bytes of which files hold those.
@@ -112,9 +120,32 @@ struct ClusterBackup: Sendable {
     var settings = ClusterSettings()
     var topics: [Topic] = []
     var partitions: [TopicPartition: Partition] = [:]
+    /// Oldest first.
+    var kept: [KeptCopy] = []
+    /// The number of the next kept copy. No number is used twice.
+    var nextKept: UInt32 = 1
 
     var userTopics: [Topic] { topics.filter { $0.name != Self.offsetsTopic } }
+    /// Without those that only kept copies list.
     var files: [RecordFile] { partitions.values.flatMap(\.files) }
+
+    /// How many bytes count of each file, by its number, including the files of kept copies.
+    var fileSizes: [UInt32: Int] {
+        let all = files + kept.flatMap(\.backup.files)
+        return Dictionary(all.map { ($0.number, $0.size) }, uniquingKeysWith: max)
+    }
+
+    var byteCount: Int64 { fileSizes.values.reduce(0) { $0 + Int64($1) } }
+
+    /// The backup without kept copies, and with only the wanted topics. The group offsets stay as long
+    /// as any topic does.
+    func keepingTopics(where isWanted: (Topic) -> Bool) -> ClusterBackup {
+        var part = ClusterBackup(id: id, clusterID: clusterID, time: time, settings: settings)
+        part.topics = userTopics.filter(isWanted)
+        if !part.topics.isEmpty { part.topics += topics.filter { $0.name == Self.offsetsTopic } }
+        for partition in part.topics.flatMap(\.partitions) { part[partition] = self[partition] }
+        return part
+    }
 
     subscript(partition: TopicPartition) -> Partition {
         get { partitions[partition] ?? Partition() }

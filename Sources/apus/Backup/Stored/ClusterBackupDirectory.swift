@@ -6,8 +6,15 @@ internal import ApusRecordFormat
 /// Invariant: the bytes that the manifest on disk lists never change. A backup only appends to files
 /// and creates new ones. It then syncs them and replaces the manifest in one step, and only after that
 /// removes what the new manifest does not list.
+///
+/// The manifest is stored twice, and the second file is read if the first is damaged or missing.
+/// Nothing is removed while the two differ, so either one describes a whole backup.
 struct ClusterBackupDirectory: Sendable {
     private static let manifestName = "apus-cluster-backup"
+    private static let manifestNames = [manifestName, manifestName + ".copy"]
+    private static let manifestLimit = 1 << 30
+    /// Exists until the first backup is complete. Without it, records have lost their manifest.
+    private static let firstRunName = manifestName + ".new"
     private static let lockName = manifestName + ".lock"
     private static let recordsName = "records"
     private static let suffix = ".batches"
@@ -18,14 +25,16 @@ struct ClusterBackupDirectory: Sendable {
     let files: any FileSystem
     private let lock: (any FileLock)?
 
-    private var manifestPath: String { "\(path)/\(Self.manifestName)" }
+    private var manifestPaths: [String] { Self.manifestNames.map { "\(path)/\($0)" } }
+    private var firstRunPath: String { "\(path)/\(Self.firstRunName)" }
     private var recordsPath: String { "\(path)/\(Self.recordsName)" }
 
     /// Opens a backup to update it, or creates the directory for one.
     init(writing path: String, _ files: any FileSystem) throws {
         try files.createDirectoryDurably(path)
         let names = try files.list(path).filter { $0 != "lost+found" }
-        guard names.isEmpty || names.contains(Self.manifestName) || names.contains(Self.lockName)
+        guard
+            names.isEmpty || (Self.manifestNames + [Self.lockName]).contains(where: names.contains)
         else {
             throw BackupFailure(
                 "\(path) is not empty and is not a backup of a cluster; name a new directory")
@@ -34,13 +43,27 @@ struct ClusterBackupDirectory: Sendable {
         try files.createDirectoryDurably(recordsPath)
     }
 
+    /// Opens a backup to update it, but creates none.
+    init(pruning path: String, _ files: any FileSystem) throws {
+        try Self.expectManifest(in: path, files)
+        try self.init(writing: path, files)
+    }
+
     init(reading path: String, _ files: any FileSystem) throws {
-        guard try files.attributes("\(path)/\(Self.manifestName)") != nil else {
-            throw BackupFailure("\(path) has no complete backup of a cluster")
-        }
+        try Self.expectManifest(in: path, files)
         (self.path, self.files) = (path, files)
         // The directory may be read-only. The checksums still catch a file that changes.
         do { lock = try Self.takeLock(in: path, files) } catch is FileError { lock = nil }
+    }
+
+    private static func expectManifest(in path: String, _ files: any FileSystem) throws {
+        if try manifestNames.allSatisfy({ try files.attributes("\(path)/\($0)") == nil }) {
+            throw incomplete(path)
+        }
+    }
+
+    private static func incomplete(_ path: String) -> BackupFailure {
+        BackupFailure("\(path) has no complete backup of a cluster")
     }
 
     private static func takeLock(in path: String, _ files: any FileSystem) throws -> any FileLock {
@@ -50,15 +73,47 @@ struct ClusterBackupDirectory: Sendable {
         return lock
     }
 
-    func path(of file: ClusterBackup.RecordFile) -> String {
-        "\(recordsPath)/\(file.number)\(Self.suffix)"
+    func path(of file: ClusterBackup.RecordFile) -> String { path(ofFile: file.number) }
+
+    private func path(ofFile number: UInt32) -> String { "\(recordsPath)/\(number)\(Self.suffix)" }
+
+    private func recordFilePaths() throws -> [String] {
+        try files.list(recordsPath).filter { $0.hasSuffix(Self.suffix) }.map {
+            "\(recordsPath)/\($0)"
+        }
     }
 
-    /// nil until the first backup is complete.
-    func manifest() throws -> ClusterBackup? {
-        guard try files.attributes(manifestPath) != nil else { return nil }
-        return try ClusterBackup(
-            decoding: files.readAll(manifestPath, limit: 1 << 30), at: manifestPath)
+    /// nil until the first backup is complete. Throws if neither of its files can be read.
+    ///
+    /// - Parameter note: is told if only one of the files can be read.
+    func manifest(note: (String) -> Void = { _ in }) throws -> ClusterBackup? {
+        var (found, failure, problem) = (ClusterBackup?.none, (any Error)?.none, "")
+        for path in manifestPaths {
+            do {
+                guard try files.attributes(path) != nil else {
+                    problem = "\(path) is missing"
+                    continue
+                }
+                let backup = try ClusterBackup(
+                    decoding: files.readAll(path, limit: Self.manifestLimit), at: path)
+                found = found ?? backup
+            } catch let error as ClusterBackup.LaterVersion {
+                throw error
+            } catch {
+                (failure, problem) = (failure ?? error, "\(error)")
+            }
+        }
+        if found == nil, let failure { throw failure }
+        if found != nil, !problem.isEmpty {
+            note("\(problem); the other manifest is used, and the next backup writes both")
+        }
+        return found
+    }
+
+    /// Like `manifest`, but throws if there is none.
+    func completeManifest(note: (String) -> Void) throws -> ClusterBackup {
+        guard let backup = try manifest(note: note) else { throw Self.incomplete(path) }
+        return backup
     }
 
     /// Whether the file is there, and long enough.
@@ -102,16 +157,24 @@ struct ClusterBackupDirectory: Sendable {
             try files.open(path(of: file), .readWrite).synchronize()
         }
         try files.synchronizeDirectory(recordsPath)
-        try files.replaceDurably(manifestPath, with: backup.encoded(), directory: path)
+        let bytes = backup.encoded()
+        guard bytes.count <= Self.manifestLimit else {
+            throw BackupFailure(
+                "the manifest would be larger than 1 GiB; remove kept copies with --prune")
+        }
+        for file in manifestPaths { try files.replaceDurably(file, with: bytes, directory: path) }
     }
 
-    /// Removes the files and the bytes that the manifest on disk does not list.
+    /// Removes the files and the bytes that the manifest on disk does not list. Call it before the
+    /// first `append`, too. Throws if there are records whose manifest is lost.
     func removeUnlisted() throws {
         // After a power cut an earlier manifest must not come back without its files.
         try files.synchronizeDirectory(path)
-        let sizes = Dictionary((try manifest()?.files ?? []).map { (path(of: $0), $0.size) }) { $1 }
-        for name in try files.list(recordsPath) where name.hasSuffix(Self.suffix) {
-            let path = "\(recordsPath)/\(name)"
+        let backup = try manifest()
+        if let backup { try settleManifests(on: backup) } else { try beginFirstRun() }
+        let listed = (backup?.fileSizes ?? [:]).map { (path(ofFile: $0.key), $0.value) }
+        let sizes = Dictionary(listed) { $1 }
+        for path in try recordFilePaths() {
             guard let size = sizes[path] else {
                 try files.remove(path)
                 continue
@@ -120,5 +183,26 @@ struct ClusterBackupDirectory: Sendable {
                 try files.open(path, .readWrite).truncate(to: size)
             }
         }
+    }
+
+    /// Completes a commit that was interrupted after its first manifest, and repairs a damaged one.
+    private func settleManifests(on backup: ClusterBackup) throws {
+        let bytes = backup.encoded()
+        for file in manifestPaths where try files.attributes(file) != nil {
+            if (try? files.readAll(file, limit: Self.manifestLimit)) == bytes { continue }
+            try files.replaceDurably(file, with: bytes, directory: path)
+        }
+        if try files.attributes(firstRunPath) != nil { try files.remove(firstRunPath) }
+    }
+
+    private func beginFirstRun() throws {
+        if try files.attributes(firstRunPath) != nil { return }
+        guard try recordFilePaths().isEmpty else {
+            throw BackupFailure(
+                "\(path) has records, but its file \(Self.manifestName) is missing; put that back, "
+                    + "or name a new directory")
+        }
+        _ = try files.open(firstRunPath, .replace)
+        try files.synchronizeDirectory(path)
     }
 }

@@ -1,0 +1,63 @@
+internal import ApusClient
+internal import ApusPrimitives
+
+/// `apus backup --prune`: removes kept copies, without asking the cluster for anything.
+///
+/// The manifest is committed before any file is removed, so an interrupted run leaves each copy whole
+/// or gone. The next backup or prune frees the space.
+struct BackupPruning {
+    static let options = [Option("--prune", "N", repeats: true), Option("--prune-older-than", "T")]
+
+    private let numbers: [UInt32]
+    /// In milliseconds.
+    private let age: Int64?
+
+    /// nil if the command line does not ask for pruning.
+    init?(_ options: Options) throws(UsageError) {
+        for name in Self.options.map(\.name) {
+            try options.refuse(name, with: "--full", "--accept-loss", "--transaction-wait")
+        }
+        age = try options.timeSpan("--prune-older-than")
+        numbers = try options.texts("--prune").map { text throws(UsageError) in
+            guard let number = UInt32(text) else {
+                throw UsageError(reason: "--prune \(text): the number of a kept copy expected")
+            }
+            return number
+        }
+        if numbers.isEmpty, age == nil { return nil }
+    }
+
+    func run(in path: String, _ session: ClusterSession) throws {
+        let directory = try ClusterBackupDirectory(pruning: path, session.shell.files)
+        defer { withExtendedLifetime(directory) {} }
+        var backup = try directory.completeManifest(note: session.note)
+        for number in numbers { _ = try backup.keptCopy(number) }
+        let (now, before) = (session.cluster.clock.wall(), backup.byteCount)
+        let pruned = backup.kept.filter { isDue($0, at: now) }
+        backup.kept.removeAll { isDue($0, at: now) }
+        // The id stays, so an unfinished restore can still be continued.
+        if !pruned.isEmpty { try directory.commit(backup, written: []) }
+        try directory.removeUnlisted()
+        write(pruned, freed: before - backup.byteCount, backup.kept, session)
+    }
+
+    private func isDue(_ copy: KeptCopy, at now: Timestamp) -> Bool {
+        if let age, now.rawValue &- copy.keptAt.rawValue >= age { return true }
+        return numbers.contains(copy.number)
+    }
+
+    private func write(
+        _ pruned: [KeptCopy], freed: Int64, _ kept: [KeptCopy], _ session: ClusterSession
+    ) {
+        guard session.usesJSON else {
+            let size = Cell.bytes(freed).shown(isHuman: true)
+            session.output.write("\(pruned.countedCopies()) pruned: \(size) freed\n")
+            return kept.write(to: session.output)
+        }
+        var object = JSONObject(session.output)
+        object.add("pruned", Int64(pruned.count))
+        object.add("freedBytes", freed)
+        object.add(kept: kept, session.output)
+        object.end()
+    }
+}

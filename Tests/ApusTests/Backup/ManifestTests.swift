@@ -1,0 +1,104 @@
+internal import ApusBrokerHarness
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusTestSupport
+internal import Foundation
+internal import Testing
+
+@testable internal import apus
+
+@Suite("The manifest of a backup, damaged or from an earlier release") struct ManifestTests {
+    private static let names = ["apus-cluster-backup", "apus-cluster-backup.copy"]
+    private let source: Desk
+    private var path: String { source.place.path + "/backup" }
+
+    init() throws { source = try Desk.forBackups() }
+
+    @Test("one damaged, emptied or missing manifest loses nothing", arguments: names)
+    func oneDamaged(name: String) async throws {
+        for topic in ["a", "gone"] { await source("produce \(topic)", input: "1\n2\n") }
+        await source("backup \(path)")
+        await source("topic delete gone --execute")
+        await source("backup \(path)")
+        let damages: [(Place) throws -> Void] = [
+            { try $0.flip(name, at: 40) }, { try $0.cut(name, to: 0) }, { try $0.remove(name) },
+        ]
+        for damage in damages {
+            let copy = try Place(copying: path)
+            try damage(copy)
+            let check = await source.run("restore \(copy.path) --check")
+            #expect(check.code == .success && check.errors.contains("\(name) is "))
+            let next = try await source.run("backup \(copy.path) --json").objects().first
+            #expect(next?["copiedBytes"] as? Int == 0)
+            #expect(try copy.content(Self.names[0]) == copy.content(Self.names[1]))
+            #expect(try await checkedRecords(in: copy.path, "--kept", "1") == 2)
+        }
+    }
+
+    @Test("records without any manifest are not removed")
+    func bothMissing() async throws {
+        await source("produce a", input: "1\n")
+        await source("backup \(path)")
+        for name in try source.place.names(in: "backup") where Self.names.contains(name) {
+            try source.place.remove("backup/\(name)")
+        }
+        let before = try contents(of: path)
+        let outcome = await source.run("backup \(path)")
+        #expect(outcome.code == .failed && outcome.errors.contains("has records, but"))
+        #expect(try contents(of: path) == before)
+    }
+
+    @Test("a first backup that stops at any change to the disk can be run again")
+    func interruptedFirstBackup() async throws {
+        await source("produce a", input: "1\n")
+        for limit in 0... {
+            let place = try Place()
+            let files = FailingFiles { $0.count > limit }
+            _ = await source.run("backup \(place.path)", files: files)
+            await source("backup \(place.path)")
+            #expect(try await checkedRecords(in: place.path) == 1)
+            #expect(try place.names().count == 4)
+            if files.history.count <= limit { break }
+        }
+    }
+
+    @Test("a stored backup restores, is written back byte for byte, and can be continued")
+    func storedBackup() async throws {
+        let archive = fixture("stored-5b104f76/5b104f76-backup-clean.tar.xz")
+        let tar = try Process.run(
+            URL(fileURLWithPath: "/usr/bin/env"),
+            arguments: ["tar", "-xf", archive, "-C", source.place.path])
+        tar.waitUntilExit()
+        try #require(tar.terminationStatus == 0)
+        let restored = await source("restore \(path)")
+        #expect(restored.first?.hasPrefix("4 topics, 112 records and 2 groups restored") == true)
+        #expect(
+            try await source.offsets(of: "billing").mapValues(\.offset.rawValue)
+                == ["ledger-1": 3, "orders-0": 7])
+        let clusterID = try await source.withCluster { try await $0.describe(topics: []).clusterID }
+        do {
+            let directory = try ClusterBackupDirectory(writing: path, PosixFileSystem())
+            var backup = try #require(try directory.manifest())
+            #expect(try backup.encoded() == source.place.content("backup/\(Self.names[0])"))
+            // The cluster that it was taken from no longer exists.
+            backup.clusterID = try #require(clusterID)
+            try source.place.write(backup.encoded(), to: "backup/\(Self.names[0])")
+        }
+        let before = try contents(of: path)
+        #expect(await source.run("backup \(path)").code == .failed)
+        #expect(try contents(of: path) == before)
+        await source("backup \(path) --accept-loss")
+        #expect(try await checkedRecords(in: path) == 112)
+        #expect(try await checkedRecords(in: path, "--kept", "1") == 112)
+    }
+
+    @Test("a backup with a single manifest is continued without copying again")
+    func singleManifest() async throws {
+        await source("produce a", input: "1\n")
+        await source("backup \(path)")
+        try source.place.remove("backup/\(Self.names[1])")
+        let next = try await source.run("backup \(path) --json").objects().first
+        #expect(next?["copiedBytes"] as? Int == 0)
+        #expect(try source.place.names(in: "backup").contains(Self.names[1]))
+    }
+}
