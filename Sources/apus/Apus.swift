@@ -141,7 +141,7 @@ enum Apus {
           quota list|set|unset             client quotas
         Files
           backup DIRECTORY                 copies a running cluster, or what is new
-          restore DIRECTORY                restores a backup into an empty cluster
+          restore DIRECTORY                restores a backup, or single topics
           log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.

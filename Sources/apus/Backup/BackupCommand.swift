@@ -12,12 +12,15 @@ struct BackupCommand: ClusterCommand {
         copies until you prune them. If it fails or is killed, the directory still
         holds the last backup. --timeout applies to each request.
 
+          -t, --topic TOPIC       only this topic; may be a glob pattern, and repeated
+          --exclude-topic TOPIC   leaves this topic out; likewise
           --full                  copies all records again
           --accept-loss           goes on although the cluster has lost its history,
                                   and keeps a copy of the last backup
           --transaction-wait T    how long to wait for an open transaction; default 16m
           --prune N               only removes kept copy N; may be repeated
-          --prune-older-than T    only removes the copies that were kept for that long
+          --prune-older-than T    only removes the copies that were kept for that long.
+                                  With --topic, both remove only that topic from them
 
           $ apus backup /mnt/backups/kafka
           $ apus backup /mnt/backups/kafka --prune-older-than 30d
@@ -26,7 +29,7 @@ struct BackupCommand: ClusterCommand {
 
     static let options =
         [Option("--full"), Option("--accept-loss"), Option("--transaction-wait", "T")]
-        + BackupPruning.options
+        + TopicChoice.options + BackupPruning.options
 
     private let path: String
     private let request: BackupRun.Request
@@ -36,7 +39,8 @@ struct BackupCommand: ClusterCommand {
         path = try options.directory()
         pruning = try BackupPruning(options)
         request = BackupRun.Request(
-            isFull: options.has("--full"), acceptsLoss: options.has("--accept-loss"),
+            topics: TopicChoice(options), isFull: options.has("--full"),
+            acceptsLoss: options.has("--accept-loss"),
             // A minute more than the default of transaction.max.timeout.ms.
             transactionWait: try options.timeSpan("--transaction-wait") ?? 16 * 60_000)
     }

@@ -16,6 +16,7 @@ internal import ApusWireProtocol
 struct BackupRun {
     /// What the command line asks for.
     struct Request {
+        let topics: TopicChoice
         /// Whether to copy everything again.
         let isFull: Bool
         /// Whether to go on although the cluster has lost its history.
@@ -25,6 +26,11 @@ struct BackupRun {
 
         /// Whether to go on although records are lost, or a topic is hidden from the user.
         var acceptsPartialLoss: Bool { isFull || acceptsLoss }
+
+        /// Group offsets are always copied.
+        func wants(_ topic: String) -> Bool {
+            topic == ClusterBackup.offsetsTopic || topics.contains(topic)
+        }
     }
 
     /// Why an attempt has to be repeated.
@@ -58,6 +64,11 @@ struct BackupRun {
                 "\(directory.path) is a backup of cluster \(previous.clusterID), and this is cluster "
                     + "\(clusterID); name a new directory")
         }
+        // A topic that was deleted must not stop the backups of the others.
+        let names =
+            metadata.topics.filter { !$0.isInternal }.map(\.name) + previous.userTopics.map(\.name)
+            + previous.kept.flatMap(\.topicNames)
+        try request.topics.expectMatches(among: names, in: "the cluster or its backup")
         if metadata.topics.contains(where: { RestoreMarker($0.name) != nil }) {
             session.note(
                 "the cluster has an unfinished restore; the backup may lack records, and have "
@@ -105,7 +116,7 @@ struct BackupRun {
         let (now, before) = (cluster.clock.wall(), copier.backup.topics)
         if before.isEmpty { return }
         let current = try await Admin(cluster).settings(of: before.map(\.name))
-        for (index, topic) in before.enumerated() {
+        for (index, topic) in before.enumerated() where request.wants(topic.name) {
             // A missing topic is dealt with later.
             var changed = topic
             changed.settings = (try? current[topic.name]?.get())?.values { _ in true } ?? [:]
@@ -145,7 +156,11 @@ struct BackupRun {
     }
 
     private mutating func attempt(samples count: Int) async throws {
-        let topics = try await listTopics()
+        let all = try await listTopics()
+        let unlisted = Set(losses.previous.topics.map(\.name)).subtracting(all.map(\.name))
+        let hidden = try await hiddenTopics(among: unlisted)
+        try losses.compare(with: all, hidden: hidden)
+        let topics = all.filter { request.wants($0.name) }
         try await adopt(topics)
         let partitions = topics.flatMap(\.partitionIDs)
         let starts = try await cluster.offsets(of: partitions, at: .earliest)
@@ -188,7 +203,8 @@ struct BackupRun {
     }
 
     private func expectUnchanged(_ topics: [ClusterMetadata.Topic]) async throws {
-        let isSame = try await listTopics().elementsEqual(topics) {
+        let isSame = try await listTopics().filter { request.wants($0.name) }.elementsEqual(topics)
+        {
             $0.name == $1.name && $0.id == $1.id && $0.partitions.count == $1.partitions.count
         }
         if !isSame { throw Interference(reason: "topics keep being created, deleted or enlarged") }
@@ -211,9 +227,6 @@ struct BackupRun {
 
     /// Makes the manifest list these topics. Copying continues for those whose id is the same.
     private mutating func adopt(_ topics: [ClusterMetadata.Topic]) async throws {
-        let unlisted = Set(losses.previous.topics.map(\.name)).subtracting(topics.map(\.name))
-        let hidden = try await hiddenTopics(among: unlisted)
-        try losses.compare(with: topics, hidden: hidden)
         let settings =
             topics.isEmpty ? [:] : try await Admin(cluster).settings(of: topics.map(\.name))
         var known = Dictionary(copier.backup.topics.map { ($0.name, $0) }) { $1 }

@@ -6,7 +6,7 @@ internal import ApusPrimitives
 ///
 /// Input: the cluster's topics in each attempt, and at the end the new manifest.
 ///
-/// - A topic that was deleted or replaced is kept.
+/// - A topic that was deleted or replaced, or is no longer chosen, is kept.
 /// - A topic that is hidden from the user fails the run. If the request accepts that, it is kept.
 /// - Lost history fails the run. If the request accepts that, the whole last backup is kept, because
 ///   transactions and group offsets tie its topics together.
@@ -29,7 +29,7 @@ struct BackupLosses {
     ///
     /// - Parameter hidden: the topics of the last backup that the user may not describe.
     mutating func compare(with topics: [ClusterMetadata.Topic], hidden: Set<String>) throws {
-        if let name = hidden.min(), !request.acceptsPartialLoss {
+        if let name = hidden.filter(request.wants).min(), !request.acceptsPartialLoss {
             throw BackupFailure(
                 "the backup has topic \"\(name)\", which this user may not describe; allow that, "
                     + "or add --accept-loss once, which keeps a copy of the topic")
@@ -47,6 +47,9 @@ struct BackupLosses {
                     : "the cluster has lost the group offsets that the backup has", path)
         }
         fates = [:]
+        for topic in previous.topics where !request.wants(topic.name) {
+            fates[topic.name] = "is no longer chosen"
+        }
         for name in absent {
             let deleted = ids[name] == nil ? "was deleted" : "was deleted and created again"
             fates[name] = hidden.contains(name) ? "is hidden from this user" : deleted

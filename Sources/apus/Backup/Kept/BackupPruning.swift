@@ -1,13 +1,14 @@
 internal import ApusClient
 internal import ApusPrimitives
 
-/// `apus backup --prune`: removes kept copies, without asking the cluster for anything.
+/// `apus backup --prune`: removes kept copies, or topics from them, without asking the cluster for anything.
 ///
 /// The manifest is committed before any file is removed, so an interrupted run leaves each copy whole
 /// or gone. The next backup or prune frees the space.
 struct BackupPruning {
     static let options = [Option("--prune", "N", repeats: true), Option("--prune-older-than", "T")]
 
+    private let topics: TopicChoice
     private let numbers: [UInt32]
     /// In milliseconds.
     private let age: Int64?
@@ -17,6 +18,7 @@ struct BackupPruning {
         for name in Self.options.map(\.name) {
             try options.refuse(name, with: "--full", "--accept-loss", "--transaction-wait")
         }
+        topics = TopicChoice(options)
         age = try options.timeSpan("--prune-older-than")
         numbers = try options.texts("--prune").map { text throws(UsageError) in
             guard let number = UInt32(text) else {
@@ -33,8 +35,19 @@ struct BackupPruning {
         var backup = try directory.completeManifest(note: session.note)
         for number in numbers { _ = try backup.keptCopy(number) }
         let (now, before) = (session.cluster.clock.wall(), backup.byteCount)
-        let pruned = backup.kept.filter { isDue($0, at: now) }
-        backup.kept.removeAll { isDue($0, at: now) }
+        let due = backup.kept.filter { isDue($0, at: now) }
+        if !numbers.isEmpty {
+            try topics.expectMatches(among: due.flatMap(\.topicNames), in: "the copies to prune")
+        }
+        let pruned = due.filter {
+            topics.isEverything || $0.topicNames.contains(where: topics.contains)
+        }
+        backup.kept = backup.kept.compactMap { copy in
+            guard pruned.contains(where: { $0.number == copy.number }) else { return copy }
+            var rest = copy
+            rest.backup = copy.backup.keepingTopics { !topics.contains($0.name) }
+            return rest.topicNames.isEmpty ? nil : rest
+        }
         // The id stays, so an unfinished restore can still be continued.
         if !pruned.isEmpty { try directory.commit(backup, written: []) }
         try directory.removeUnlisted()

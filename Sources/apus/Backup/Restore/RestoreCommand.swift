@@ -1,7 +1,7 @@
 internal import ApusClient
 internal import ApusPrimitives
 
-/// `apus restore`: writes what `apus backup` copied into an empty cluster.
+/// `apus restore`: writes what `apus backup` copied into a cluster.
 struct RestoreCommand: ClusterCommand {
     static let help = """
         usage: apus restore DIRECTORY [OPTION]...
@@ -15,25 +15,34 @@ struct RestoreCommand: ClusterCommand {
           --list                  only lists the topics of the backup and of its kept
                                   copies; needs no cluster
           --kept N                restores kept copy N instead of the latest backup
+          -t, --topic TOPIC       restores only this topic, with its settings and group
+                                  offsets, also into a live cluster. TOPIC may be a
+                                  glob pattern; may be repeated
+          --exclude-topic TOPIC   leaves this topic out; likewise
+          --as NAME               another name for the one topic
+          --no-offsets            does not restore group offsets
 
           $ apus restore /mnt/backups/kafka --check
           $ apus restore /mnt/backups/kafka -b new-cluster:9092
+          $ apus restore /mnt/backups/kafka --topic orders --as orders-old
 
         """
 
-    static let options = [Option("--check"), Option("--list"), Option("--kept", "N")]
+    static let options = [Option("--check"), Option("--list")] + RestoreChoice.options
 
     private let path: String
     private let onlyChecks: Bool
     private let onlyLists: Bool
-    private let kept: UInt32?
+    private let choice: RestoreChoice
 
     init(_ options: Options) throws(UsageError) {
         path = try options.directory()
-        try options.refuse("--list", with: "--check", "--kept")
+        for other in Self.options.map(\.name) where other != "--list" {
+            try options.refuse("--list", with: other)
+        }
         onlyChecks = options.has("--check")
         onlyLists = options.has("--list")
-        kept = try options.number("--kept", in: 1...UInt32.max)
+        choice = try RestoreChoice(options)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
@@ -45,15 +54,15 @@ struct RestoreCommand: ClusterCommand {
                 BackupListing.write(manifest, session)
                 return .success
             }
-            let backup = try kept.map { try manifest.keptCopy($0).backup } ?? manifest
-            if kept == nil, !manifest.kept.isEmpty {
-                session.note(
-                    "this leaves out \(manifest.kept.countedCopies("kept ")); see --list and --kept"
-                )
+            let backup = try choice.select(from: manifest, note: session.note)
+            if !onlyChecks {
+                // Reading the backup may take long, so a wrong cluster is refused first.
+                _ = try await RestoreMarker.find(
+                    for: backup.renamingTopic(to: choice.newName), scope: choice.scope,
+                    in: session.cluster)
             }
-            // Reading the backup may take long, so a wrong cluster is refused first.
-            if !onlyChecks { _ = try await RestoreMarker.find(for: backup, in: session.cluster) }
-            let plan = try RestorePlan(backup, in: directory)
+            let plan = try RestorePlan(
+                backup, in: directory, scope: choice.scope, newName: choice.newName)
             for secret in backup.settings.secrets {
                 session.note("the backup does not have \(secret); set it again after a restore")
             }

@@ -8,20 +8,35 @@ internal import ApusWireProtocol
 /// Restored records are numbered from 0 without gaps. So a group's new offset is the number of records
 /// before its old one.
 struct RestorePlan: Sendable {
+    enum Scope {
+        /// Into an empty cluster, with its settings, quotas and ACLs.
+        case cluster
+        /// Into any cluster that lacks these topics.
+        case topics
+    }
+
+    /// Its topics have the names that they get.
     let backup: ClusterBackup
+    let scope: Scope
     let directory: ClusterBackupDirectory
     /// How many records each partition gets.
     private(set) var counts: [TopicPartition: Int64] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
 
-    init(_ backup: ClusterBackup, in directory: ClusterBackupDirectory) throws {
-        self.backup = backup
+    /// - Parameter newName: for the backup's only topic.
+    init(
+        _ source: ClusterBackup, in directory: ClusterBackupDirectory, scope: Scope = .cluster,
+        newName: String? = nil
+    ) throws {
+        backup = source.renamingTopic(to: newName)
+        self.scope = scope
         self.directory = directory
-        let committed = try Self.committedOffsets(backup, directory)
-        for partition in backup.userTopics.flatMap(\.partitions) {
+        let committed = try Self.committedOffsets(source, directory)
+        let oldPartitions = source.userTopics.flatMap(\.partitions)
+        for (origin, partition) in zip(oldPartitions, backup.userTopics.flatMap(\.partitions)) {
             // The lowest offset is last.
-            var waiting = (committed[partition] ?? [:]).sorted { $0.value.offset > $1.value.offset }
+            var waiting = (committed[origin] ?? [:]).sorted { $0.value.offset > $1.value.offset }
             var count: Int64 = 0
             func translate(upTo limit: Offset) {
                 while let (group, old) = waiting.last, old.offset <= limit {

@@ -35,6 +35,7 @@ final class RestoreRun {
 
     func run() async throws -> ExitCode {
         brokerCount = max(try await cluster.describe(topics: []).brokers.count, 1)
+        if plan.scope == .topics { try await expectIdleGroups() }
         let marker = try await findOrCreateMarker()
         do {
             let topics = try await createTopics()
@@ -64,13 +65,32 @@ final class RestoreRun {
         return code
     }
 
+    /// A cluster accepts offsets from outside only for a group without members.
+    private func expectIdleGroups() async throws {
+        if plan.offsets.isEmpty { return }
+        let groups = try await admin.describe(groups: plan.offsets.keys.map(\.text))
+        for name in groups.keys.sorted() {
+            switch groups[name] {
+            case .success(let group)? where !group.members.isEmpty:
+                throw BackupFailure(
+                    "group \"\(group.id)\" has members, so its offsets cannot be restored; stop "
+                        + "them, or add --no-offsets")
+            case .failure(let error)? where !error.isMissing: throw error
+            default: break
+            }
+        }
+    }
+
     private func findOrCreateMarker() async throws -> RestoreMarker {
-        if let marker = try await RestoreMarker.find(for: plan.backup, in: cluster) {
+        if let marker = try await RestoreMarker.find(
+            for: plan.backup, scope: plan.scope, in: cluster)
+        {
             session.note("continuing an unfinished restore")
             return marker
         }
         let marker = RestoreMarker(
-            backup: plan.backup.id, producer: try await cluster.newProducerID())
+            backup: RestoreMarker.id(of: plan.backup, scope: plan.scope),
+            producer: try await cluster.newProducerID())
         try await create(marker.topic, partitions: 1, replicas: min(brokerCount, 3), [:])
         return marker
     }

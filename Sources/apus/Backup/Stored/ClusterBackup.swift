@@ -147,6 +147,19 @@ struct ClusterBackup: Sendable {
         return part
     }
 
+    /// The backup with another name for its only topic. nil leaves it as it is.
+    func renamingTopic(to name: String?) -> ClusterBackup {
+        guard let name, let index = topics.firstIndex(where: { $0.name != Self.offsetsTopic })
+        else { return self }
+        var renamed = self
+        renamed.topics[index].name = name
+        for (old, new) in zip(topics[index].partitions, renamed.topics[index].partitions) {
+            renamed.partitions[old] = nil
+            renamed[new] = self[old]
+        }
+        return renamed
+    }
+
     subscript(partition: TopicPartition) -> Partition {
         get { partitions[partition] ?? Partition() }
         set { partitions[partition] = newValue }
