@@ -123,9 +123,7 @@ struct RecordCopier {
                 let fetched = try await cluster.fetch(asked)
                 for partition in asked.map(\.partition) {
                     guard let data = fetched[partition], let end = ends[partition] else { continue }
-                    let isCompacted = topics[partition.topic]?.isCompacted ?? false
-                    switch try await take(data, of: partition, upTo: end, isCompacted: isCompacted)
-                    {
+                    switch try await take(data, of: partition, upTo: end) {
                     case .advanced: hasAdvanced = true
                     case .blocked: blocked = blocked ?? partition
                     case .stalled(let error): failure = error ?? failure
@@ -176,15 +174,12 @@ struct RecordCopier {
     }
 
     private mutating func take(
-        _ data: FetchResponse.PartitionData, of partition: TopicPartition, upTo end: Offset,
-        isCompacted: Bool
+        _ data: FetchResponse.PartitionData, of partition: TopicPartition, upTo end: Offset
     ) async throws -> Step {
         guard let error = ClientError.refusal(data.errorCode, of: "partition \(partition)") else {
             do {
-                return try store(data, of: partition, upTo: end, isCompacted: isCompacted)
-            } catch let
-                error as BatchError
-            {
+                return try store(data, of: partition, upTo: end)
+            } catch let error as BatchError {
                 throw BackupFailure.damaged(
                     "partition \(partition) after offset \(position(of: partition))", "\(error)")
             }
@@ -212,8 +207,7 @@ struct RecordCopier {
     }
 
     private mutating func store(
-        _ data: FetchResponse.PartitionData, of partition: TopicPartition, upTo end: Offset,
-        isCompacted: Bool
+        _ data: FetchResponse.PartitionData, of partition: TopicPartition, upTo end: Offset
     ) throws -> Step {
         let before = position(of: partition)
         var (next, last) = (backup[partition].end, backup[partition].lastBatch)
@@ -232,9 +226,7 @@ struct RecordCopier {
             if unconfirmed.remove(partition) != nil, let last {
                 if identity == last { continue }
                 // Compaction rewrites batches. Otherwise the log was truncated, and has grown again.
-                if !isCompacted || !header.mayBeCompacted(from: last) {
-                    try handleLoss(in: partition)
-                }
+                if !header.mayBeCompacted(from: last) { try handleLoss(in: partition) }
                 forgetRecords(of: partition)
                 return .advanced
             }

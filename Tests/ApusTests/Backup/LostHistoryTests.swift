@@ -1,5 +1,6 @@
 internal import ApusBrokerHarness
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Testing
 
 @testable internal import apus
@@ -85,6 +86,26 @@ internal import Testing
             #expect(try await checkedRecords(in: path) == 2)
             #expect(try await checkedRecords(in: path, "--kept", "1") == 1)
         }
+    }
+
+    @Test(
+        "a last batch that compaction has rewritten or removed is not a loss",
+        arguments: ["k:old\nstays:1\n", "k:old\n"], ["compact", "delete"])
+    func compacted(input: String, laterPolicy: String) async throws {
+        let cluster = try Desk(["log.cleaner.backoff.ms=10"])
+        await cluster(
+            "topic create a --config cleanup.policy=compact --config segment.ms=1 "
+                + "--config min.cleanable.dirty.ratio=0")
+        await cluster("produce a -K :", input: input)
+        await cluster("backup \(path)")
+        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
+        while await cluster("consume a").contains("old") {
+            try #require(ContinuousClock.now < end)
+            await cluster("produce a -K :", input: "k:new\n")
+        }
+        await cluster("config set --topic a cleanup.policy=\(laterPolicy)")
+        await cluster("backup \(path)")
+        #expect(try await listed(path) == ["a"])
     }
 
     @Test("a topic that has lost partitions is noticed")
