@@ -90,6 +90,13 @@ extension Options {
     func directory() throws(UsageError) -> String {
         let path = try operand("directory")
         if path.isEmpty { throw UsageError(reason: "which directory?") }
+        if path.prefix(while: { $0 != "/" }).hasSuffix(":"),
+            path.drop(while: { $0 != "/" }).hasPrefix("//")
+        {
+            throw UsageError(
+                reason: "\(path) is a URL, and a backup is a local directory; mount the storage, "
+                    + "or copy the directory with another tool")
+        }
         return path
     }
 }

@@ -57,6 +57,10 @@ struct LineForm {
         }
         // A forgotten value must not become a tombstone.
         guard let value = object["value"] else { throw Malformed(reason: "has no \"value\"") }
+        // The console's export marks a record of which it has only the beginning.
+        if object["truncated"] == .bool(true) {
+            throw Malformed(reason: "is marked as truncated, so it lacks a part of its record")
+        }
         var record = ProducerRecord(
             topic: topic, key: try bytes(object["key"] ?? .null), value: try bytes(value),
             rawHeaders: [], partition: partition)

@@ -21,6 +21,8 @@ struct RestoreCommand: ClusterCommand {
           --exclude-topic TOPIC   leaves this topic out; likewise
           --as NAME               another name for the one topic
           --no-offsets            does not restore group offsets
+          --keep-expired          sets retention.ms=-1 on the topics whose retention
+                                  would delete restored records
 
           $ apus restore /mnt/backups/kafka --check
           $ apus restore /mnt/backups/kafka -b new-cluster:9092
@@ -28,11 +30,13 @@ struct RestoreCommand: ClusterCommand {
 
         """
 
-    static let options = [Option("--check"), Option("--list")] + RestoreChoice.options
+    static let options =
+        [Option("--check"), Option("--list"), Option("--keep-expired")] + RestoreChoice.options
 
     private let path: String
     private let onlyChecks: Bool
     private let onlyLists: Bool
+    private let keepsExpired: Bool
     private let choice: RestoreChoice
 
     init(_ options: Options) throws(UsageError) {
@@ -42,6 +46,7 @@ struct RestoreCommand: ClusterCommand {
         }
         onlyChecks = options.has("--check")
         onlyLists = options.has("--list")
+        keepsExpired = options.has("--keep-expired")
         choice = try RestoreChoice(options)
     }
 
@@ -62,11 +67,15 @@ struct RestoreCommand: ClusterCommand {
                     in: session.cluster)
             }
             let plan = try RestorePlan(
-                backup, in: directory, scope: choice.scope, newName: choice.newName)
+                backup, in: directory, scope: choice.scope, newName: choice.newName,
+                now: session.cluster.clock.wall())
+            warnOfExpiredRecords(plan, session)
             for secret in backup.settings.secrets {
                 session.note("the backup does not have \(secret); set it again after a restore")
             }
-            let code = onlyChecks ? .success : try await RestoreRun(plan, session).run()
+            let code =
+                onlyChecks
+                ? .success : try await RestoreRun(plan, keepsExpired: keepsExpired, session).run()
             write(plan, session)
             return code
         } catch let error as FileError {
@@ -75,19 +84,35 @@ struct RestoreCommand: ClusterCommand {
         }
     }
 
+    private func warnOfExpiredRecords(_ plan: RestorePlan, _ session: ClusterSession) {
+        let outcome =
+            keepsExpired
+            ? "it gets retention.ms=-1"
+            : "retention may delete them within minutes of a restore, unless you add --keep-expired"
+        for (name, count) in plan.expired.sorted(by: { $0.key < $1.key }) {
+            session.note(
+                "topic \"\(name)\" has \(count.counted("record")) older than its retention.ms; \(outcome)"
+            )
+        }
+    }
+
     private func write(_ plan: RestorePlan, _ session: ClusterSession) {
         let (topics, records) = (plan.backup.userTopics.count, plan.counts.values.reduce(0, +))
+        let expired = plan.expired.values.reduce(0, +)
         guard session.usesJSON else {
+            let warning =
+                expired == 0 || keepsExpired ? "" : "; \(expired.counted("record")) past retention"
             return session.output.write(
                 "\(topics.counted("topic")), \(records.counted("record")) and "
                     + "\(plan.offsets.count.counted("group")) \(onlyChecks ? "checked" : "restored"), "
-                    + "as of \(UTCTime.text(plan.backup.time))\n")
+                    + "as of \(UTCTime.text(plan.backup.time))\(warning)\n")
         }
         var object = JSONObject(session.output)
         object.add("time", plan.backup.time.rawValue)
         object.add("topics", Int64(topics))
         object.add("records", records)
         object.add("groups", Int64(plan.offsets.count))
+        object.add("expiredRecords", expired)
         object.end()
     }
 }

@@ -21,23 +21,33 @@ struct RestorePlan: Sendable {
     let directory: ClusterBackupDirectory
     /// How many records each partition gets.
     private(set) var counts: [TopicPartition: Int64] = [:]
+    /// How many records are older than their topic's `retention.ms`, for the topics that have any.
+    private(set) var expired: [String: Int64] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
 
-    /// - Parameter newName: for the backup's only topic.
+    /// - Parameters:
+    ///   - newName: for the backup's only topic.
+    ///   - now: the time for which `expired` is counted.
     init(
         _ source: ClusterBackup, in directory: ClusterBackupDirectory, scope: Scope = .cluster,
-        newName: String? = nil
+        newName: String? = nil, now: Timestamp = Timestamp(0)
     ) throws {
         backup = source.renamingTopic(to: newName)
         self.scope = scope
         self.directory = directory
         let committed = try Self.committedOffsets(source, directory)
+        let limits = Dictionary(backup.userTopics.map { ($0.name, $0.retentionLimit(at: now)) }) {
+            $1
+        }
+        .compactMapValues { $0 }
         let oldPartitions = source.userTopics.flatMap(\.partitions)
         for (origin, partition) in zip(oldPartitions, backup.userTopics.flatMap(\.partitions)) {
             // The lowest offset is last.
             var waiting = (committed[origin] ?? [:]).sorted { $0.value.offset > $1.value.offset }
-            var count: Int64 = 0
+            var (count, expiredCount) = (Int64(0), Int64(0))
+            // A record without a timestamp has -1, and expires by the age of its segment.
+            let expiredTimes = 0..<max(limits[partition.topic]?.rawValue ?? 0, 0)
             func translate(upTo limit: Offset) {
                 while let (group, old) = waiting.last, old.offset <= limit {
                     offsets[group, default: [:]][partition.topic, default: [:]][
@@ -50,9 +60,11 @@ struct RestorePlan: Sendable {
             try records.readAll { record in
                 translate(upTo: record.offset)
                 count += 1
+                if expiredTimes.contains(record.timestamp.rawValue) { expiredCount += 1 }
             }
             translate(upTo: Offset(.max))
             counts[partition] = count
+            if expiredCount > 0 { expired[partition.topic, default: 0] += expiredCount }
         }
     }
 

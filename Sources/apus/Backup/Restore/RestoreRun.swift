@@ -22,13 +22,16 @@ final class RestoreRun {
     private static let parallelPartitions = 8
 
     private let plan: RestorePlan
+    /// Whether topics with expired records get unlimited retention.
+    private let keepsExpired: Bool
     private let session: ClusterSession
     private var code = ExitCode.success
     private var brokerCount = 1
     private var cluster: Cluster { session.cluster }
     private var admin: Admin { Admin(cluster) }
 
-    init(_ plan: RestorePlan, _ session: ClusterSession) {
+    init(_ plan: RestorePlan, keepsExpired: Bool, _ session: ClusterSession) {
+        self.keepsExpired = keepsExpired
         self.plan = plan
         self.session = session
     }
@@ -206,7 +209,8 @@ final class RestoreRun {
         for topic in plan.backup.userTopics {
             let kept = topic.inherited.filter { defaults[$0.key] != $0.value }
             keptDefaults.formUnion(kept.keys)
-            let settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
+            var settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
+            if keepsExpired, plan.expired[topic.name] != nil { settings["retention.ms"] = "-1" }
             try await alter(
                 .topic(topic.name), to: settings,
                 resetting: Self.loadingSettings.keys.filter { settings[$0] == nil })

@@ -53,8 +53,19 @@ struct ClusterBackup: Sendable {
             (0..<partitionCount).map { TopicPartition(topic: name, partition: PartitionIndex($0)) }
         }
 
-        var isCompacted: Bool {
-            value(of: "cleanup.policy")?.split { !$0.isLetter }.contains("compact") ?? false
+        var isCompacted: Bool { hasPolicy("compact") }
+
+        /// Retention deletes the records whose timestamps are before this; nil if it does not go by time.
+        func retentionLimit(at now: Timestamp) -> Timestamp? {
+            guard hasPolicy("delete"),
+                let retention = value(of: "retention.ms").flatMap({ Int64($0) }),
+                retention >= 0
+            else { return nil }
+            return Timestamp(now.rawValue &- retention)
+        }
+
+        private func hasPolicy(_ policy: Substring) -> Bool {
+            value(of: "cleanup.policy")?.split { !$0.isLetter }.contains(policy) ?? false
         }
 
         /// Whether the cluster may have removed a tombstone that the backup has never seen. The deleted
