@@ -104,8 +104,8 @@ internal import Testing
     }
 }
 
-/// Kafka's own directory; skipped where it is not beside the repository.
-@Suite(.enabled(if: Golden.directory != nil))
+/// Kafka's own directory.
+@Suite
 struct GoldenDumpTests {
     @Test("the records are those that were written", arguments: Golden.topics)
     func records(topic: String) throws {
@@ -149,7 +149,7 @@ struct GoldenDumpTests {
     @Test("records of the metadata log have names, and so have the quorum's voters")
     func metadata() throws {
         let directory =
-            (Golden.directory ?? "") + "/kafka-cluster/controller-1/__cluster_metadata-0"
+            Golden.directory + "/kafka-cluster/controller-1/__cluster_metadata-0"
         let log = directory + "/00000000000000000000.log"
         let objects = try apus("log", "dump", "--json", "--control", log).objects()
         let topic = try #require(objects.first { $0["type"] as? String == "TopicRecord" })

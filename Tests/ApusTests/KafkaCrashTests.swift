@@ -8,8 +8,7 @@ internal import Testing
 
 /// What Kafka leaves when it dies: indexes of the newest segments at their full size, a torn or
 /// zeroed end, checkpoints from before, cleanings half done, files it made and never filled.
-/// Skipped where Kafka's directory is not beside the repository.
-@Suite(.enabled(if: Golden.directory != nil))
+@Suite
 struct KafkaCrashTests {
     private static let indexSize = 10_485_760
 

@@ -1,33 +1,34 @@
+internal import ApusTestSupport
 internal import Foundation
 internal import LogCore
 internal import Testing
 
-/// `shared/stored` beside the repository, or nil if it is absent.
-private let storedDirectory = Golden.directory.map { $0 + "/../stored" }.flatMap {
-    FileManager.default.fileExists(atPath: $0) ? $0 : nil
-}
-
-/// The archives that hold a store. Those of brokers are opened by `InteropTests/cases/stored.py`.
-private let storeNames = storedDirectory.map { directory in
-    ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [])
-        .filter { $0.contains("-store-") && $0.hasSuffix(".json") }
-        .map { String($0.dropLast(".json".count)) }.sorted()
-}
-
-@Suite("Stores that earlier releases wrote", .enabled(if: storedDirectory != nil))
+/// The directories of brokers are opened by `InteropTests/cases/stored.py`.
+@Suite("Stores that earlier releases wrote")
 struct StoredStoreTests {
+    private static let keys = "stored-5b104f76/5b104f76-keys-clean"
+    private static let keysBackup = "stored-5b104f76/5b104f76-storebackup-clean"
+
     private let place: Place
 
     init() throws { place = try Place() }
 
+    /// Returns the path of the unpacked store.
     private func unpack(_ name: String) throws -> String {
-        let archive = try #require(storedDirectory) + "/\(name).tar.xz"
+        let folder = place.path + "/" + name
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         let tar = try Process.run(
             URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", archive, "-C", place.path])
+            arguments: ["tar", "-xf", fixture(name + ".tar.xz"), "-C", folder])
         tar.waitUntilExit()
         try #require(tar.terminationStatus == 0)
-        return place.path + "/store"
+        return folder + "/store"
+    }
+
+    private func expectedState(of name: String) throws -> String {
+        let data = try Data(contentsOf: URL(fileURLWithPath: fixture(name + ".json")))
+        let all = try JSONSerialization.jsonObject(with: data) as? [String: Any]
+        return try json(try #require(all?["state"]))
     }
 
     private func hex(_ bytes: RecordBytes?) -> Any {
@@ -46,21 +47,50 @@ struct StoredStoreTests {
         return try ["start": partition.startOffset, "end": partition.endOffset, "records": records]
     }
 
-    /// The store's contents, in the form of the JSON file.
-    private func state(of store: LogStore) throws -> [String: Any] {
+    /// A topic, in the form of the JSON files in `stored`.
+    private func plain(_ topic: Topic) throws -> [String: Any] {
+        let settings = topic.settings
+        let words = [
+            settings.cleanup.rawValue, settings.compression.rawValue,
+            settings.durability.rawValue, "\(settings.segmentBytes)",
+            "\(settings.retentionBytes ?? -1)",
+        ]
+        return [
+            "settings": words.joined(separator: " "),
+            "partitions": try topic.partitions.map(contents),
+        ]
+    }
+
+    /// A topic with what reading by key finds, in the form of the JSON files in `stored-5b104f76`.
+    private func keyed(_ topic: Topic) throws -> [String: Any] {
+        let keys = (0..<9).map { "k\($0)" } + ["absent"]
+        func byKey(_ read: (RecordBytes) throws -> Any) rethrows -> [String: Any] {
+            Dictionary(uniqueKeysWithValues: try keys.map { ($0, try read(RecordBytes($0))) })
+        }
+        let settings = topic.settings
+        let words = [
+            "\(settings.indexesKeys)", "\(settings.deletesAfterCursors.sorted())",
+            "\(settings.splitBatchBytes ?? -1)", settings.compression.rawValue,
+            "\(settings.retention == nil)",
+        ]
+        let partitions = try topic.partitions.map { partition in
+            var all = try contents(of: partition)
+            all["histories"] = try byKey { try partition.history(forKey: $0).records.map(\.offset) }
+            return all
+        }
+        return [
+            "settings": words.joined(separator: " "), "partitions": partitions,
+            "newest": try byKey { hex(try topic.newestValue(forKey: $0)) },
+        ]
+    }
+
+    private func state(
+        of store: LogStore, _ describe: (Topic) throws -> [String: Any]
+    ) throws -> String {
         var topics: [String: Any] = [:]
         var cursors: [String: [String: Int64]] = [:]
         for topic in store.topics() {
-            let settings = topic.settings
-            let words = [
-                settings.cleanup.rawValue, settings.compression.rawValue,
-                settings.durability.rawValue, "\(settings.segmentBytes)",
-                "\(settings.retentionBytes ?? -1)",
-            ]
-            topics[topic.name] = [
-                "settings": words.joined(separator: " "),
-                "partitions": try topic.partitions.map(contents),
-            ]
+            topics[topic.name] = try describe(topic)
             for name in try store.cursorNames() {
                 for partition in topic.partitions {
                     cursors[name, default: [:]]["\(topic.name):\(partition.index)"] =
@@ -68,7 +98,7 @@ struct StoredStoreTests {
                 }
             }
         }
-        return ["topics": topics, "cursors": cursors]
+        return try json(["topics": topics, "cursors": cursors])
     }
 
     private func json(_ object: Any) throws -> String {
@@ -76,24 +106,45 @@ struct StoredStoreTests {
         return String(decoding: data, as: UTF8.self)
     }
 
-    @Test("every record, setting and cursor is read back", arguments: storeNames ?? [])
+    @Test(
+        "every record, setting and cursor is read back",
+        arguments: ["stored/3198177-store-clean", "stored/7b765c6-store-clean"])
     func opens(name: String) throws {
-        let file = URL(fileURLWithPath: try #require(storedDirectory) + "/\(name).json")
-        let all = try JSONSerialization.jsonObject(with: Data(contentsOf: file)) as? [String: Any]
-        let expected = try json(try #require(all?["state"]))
         let path = try unpack(name)
         // The second time it opens what this release has left.
         for _ in 0..<2 {
             let store = try LogStore.open(path)
             #expect(store.recovery.wasClosedCleanly && store.recovery.findings.isEmpty)
-            #expect(try json(state(of: store)) == expected)
+            #expect(try state(of: store, plain) == expectedState(of: name))
             try store.close()
         }
     }
 
+    @Test("key indexes and a backup are read back", arguments: [keys, keysBackup])
+    func opensWithKeys(name: String) throws {
+        let path = try unpack(name)
+        for _ in 0..<2 {
+            let store = try LogStore.open(path)
+            #expect(store.recovery.findings.allSatisfy { !$0.isDamage })
+            #expect(try state(of: store, keyed) == expectedState(of: name))
+            try store.close()
+        }
+    }
+
+    @Test("a store goes on backing up into its stored backup")
+    func continuesBackup() throws {
+        let backup = try unpack(Self.keysBackup)
+        let store = try LogStore.open(try unpack(Self.keys))
+        _ = try store.backup(to: backup)
+        try store.close()
+        let copy = try LogStore.open(backup)
+        #expect(try state(of: copy, keyed) == expectedState(of: Self.keys))
+        try copy.close()
+    }
+
     @Test("the first release's topics still accept appends that are larger than a batch")
     func largeAppends() throws {
-        let path = try unpack("3198177-store-clean")
+        let path = try unpack("stored/3198177-store-clean")
         let values = (0..<30).map { RecordBytes("\($0) " + String(repeating: "x", count: 80)) }
         for round in 0..<2 {
             let store = try LogStore.open(path)

@@ -2,6 +2,7 @@ internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusTestSupport
 internal import Foundation
 internal import LogCore
 internal import Testing
@@ -155,26 +156,15 @@ final class Place: Sendable {
 
 /// A log directory that Apache Kafka 3.9 wrote, and what its records are.
 enum Golden {
-    /// `shared/golden` beside the repository; nil where it is not there.
-    static let directory: String? = {
-        var folder = #filePath
-        while !folder.isEmpty {
-            folder = InspectedFile.parent(folder)
-            if FileManager.default.fileExists(atPath: folder + "/shared/golden/kafka-3.9") {
-                return folder + "/shared/golden"
-            }
-            if folder == "/" { break }
-        }
-        return nil
-    }()
+    static let directory = fixture("golden")
 
-    static var kafka: String { (directory ?? "") + "/kafka-3.9" }
+    static var kafka: String { directory + "/kafka-3.9" }
     static let topics = ["g-none", "g-gzip", "g-snappy", "g-lz4", "g-zstd"]
 
     /// The records of a topic as `[offset, key, value, headers, timestamp]`.
     static func records(_ topic: String) throws -> NSArray {
         let data = try Data(
-            contentsOf: URL(fileURLWithPath: (directory ?? "") + "/kafka-3.9-expected.json"))
+            contentsOf: URL(fileURLWithPath: directory + "/kafka-3.9-expected.json"))
         let all = try JSONSerialization.jsonObject(with: data) as? [String: Any]
         return try #require(all?[topic] as? NSArray)
     }

@@ -161,8 +161,8 @@ struct Damage: Sendable, CustomTestStringConvertible {
     ]
 }
 
-/// Kafka's own directory; skipped where it is not beside the repository.
-@Suite(.enabled(if: Golden.directory != nil))
+/// Kafka's own directory.
+@Suite
 struct GoldenVerifyTests {
     @Test("Kafka's directory is sound, as a whole and in its parts")
     func sound() throws {
@@ -185,7 +185,7 @@ struct GoldenVerifyTests {
 
     @Test("a controller that stopped has no marker, and is sound all the same until it is damaged")
     func controller() throws {
-        let copy = try Place(copying: (Golden.directory ?? "") + "/kafka-cluster/controller-1")
+        let copy = try Place(copying: Golden.directory + "/kafka-cluster/controller-1")
         let outcome = apus("log", "verify", copy.path)
         #expect(outcome.code == .success, "\(outcome.output)")
         #expect(apus("log", "verify", copy.path + "/__cluster_metadata-0").code == .success)

@@ -69,9 +69,7 @@ struct CordonedDirectoryTests {
         #expect(!image.metadataVersion.isReadable(at: MetadataVersion(rawValue: 29)))
     }
 
-    @Test(
-        "the log that Kafka 4.3 wrote encodes to the same bytes",
-        .enabled(if: KafkaDirectories.arePresent))
+    @Test("the log that Kafka 4.3 wrote encodes to the same bytes")
     func kafkaLog() throws {
         let file = "../kafka-4.3/data/__cluster_metadata-0/00000000000000000000.log"
         let values = try KafkaDirectories.batches(of: file).flatMap(\.records).compactMap(\.value)

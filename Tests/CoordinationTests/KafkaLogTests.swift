@@ -2,19 +2,15 @@ import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
 /// Log directories as Kafka 3.9 wrote them, kept beside the project.
 enum KafkaDirectories {
     /// All that Kafka's nodes have left.
-    static let golden: String = {
-        // This file lies three levels below the project.
-        let project = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(3)
-        return project.joined(separator: "/") + "/../shared/golden"
-    }()
+    static let golden = fixture("golden")
     static let path = golden + "/kafka-3.9"
-    static let arePresent = ((try? PosixFileSystem().attributes(path)) ?? nil) != nil
 
     /// The records of a log file, batch by batch, control batches left out.
     static func batches(
@@ -68,10 +64,7 @@ private enum KafkaLog {
     static let empty = MetadataImage(clusterID: KafkaSnapshot.clusterID)
 }
 
-@Suite(
-    "A metadata log that Kafka 3.9 wrote",
-    .enabled(
-        if: KafkaDirectories.arePresent, "the directory shared/golden is not beside the project"))
+@Suite("A metadata log that Kafka 3.9 wrote")
 struct KafkaLogTests {
     @Test("yields the topics, the broker and the features that were there")
     func image() throws {

@@ -68,9 +68,6 @@ struct MetadataSnapshotTests {
 
     @Test(
         "that Kafka wrote is read, and written again with the same records",
-        .enabled(
-            if: KafkaDirectories.arePresent, "the directory shared/golden is not beside the project"
-        ),
         arguments: [
             ("kafka-3.9", 63, 1), ("kafka-3.9", 119, 1), ("kafka-cluster/controller-1", 1274, 9),
             ("kafka-cluster/controller-1", 1332, 9), ("kafka-cluster/controller-1", 1389, 9),

@@ -1,13 +1,14 @@
 """Starts brokers on a directory that an earlier release stored, and compares what they serve.
 
-    stored.py BROKERD DESCRIPTION.json SCRATCH
+    stored.py BROKERD APUS DESCRIPTION.json SCRATCH
 
-The README beside the archives explains the JSON file. A cluster's ports are fixed, so run this in
-a network namespace, as `cases/stored.py` does.
+`Tests/Fixtures/README.md` explains the JSON file. A cluster's ports are fixed, so run this in a
+network namespace, as `cases/stored.py` does.
 """
 
 import json
 import re
+import subprocess
 import sys
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
@@ -17,7 +18,8 @@ from typing import Any
 
 import wire
 from broker import Broker
-from confluent_kafka import Consumer, KafkaError, TopicPartition
+from clients import confluent
+from confluent_kafka import Consumer, KafkaError, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from definitions import API, errors
 from harness import require
@@ -242,7 +244,61 @@ def check_login(node: Broker, login: Json) -> None:
     assert "orders" in client.list_topics(timeout=30).topics, "the user does not see her topic"
 
 
-def check(brokerd: str, path: Path, scratch: Path) -> None:
+def share_offsets(address: str, group: str) -> Json | None:
+    """The start offset and lag of each partition; None while the coordinator loads."""
+    request = {"groups": [{"groupId": group, "topics": None}]}
+    response = ask(address, "DescribeShareGroupOffsets", 1, request)
+    if errors(response):
+        return None
+    return {
+        str(one["partitionIndex"]): [one["startOffset"], one["lag"]]
+        for topic in response["groups"][0]["topics"]
+        for one in topic["partitions"]
+    }
+
+
+def check_deliveries(address: str, group: str, expected: list[list[int]]) -> None:
+    """A new member gets these records, and then nothing is left."""
+    found = []
+
+    def is_done() -> bool:
+        for message in member.poll(0.1):
+            assert message.error() is None, message.error()
+            found.append([message.partition(), message.offset(), message.delivery_count()])
+        offsets = share_offsets(address, group)
+        return offsets is not None and all(lag == 0 for _, lag in offsets.values())
+
+    own = {"bootstrap.servers": address, "group.id": group, "fetch.wait.max.ms": 100}
+    with ShareConsumer(own | confluent.QUIET) as member:
+        member.subscribe(["jobs"])
+        require(f"{group} has finished", True, is_done, seconds=60)
+    same(f"deliveries to {group}", expected, sorted(found))
+
+
+def check_shares(address: str, description: Json) -> None:
+    state = description["state"]
+    for name, records in state["records"].items():
+        topic, index = name.rsplit(":", 1)
+        partition = (topic, int(index))
+        same(name, records, read(address, [partition], "read_uncommitted")[partition])
+    for name, group in state["groups"].items():
+        require(f"settings of {name}", group["settings"], partial(settings, address, GROUP, name))
+        require(f"offsets of {name}", group["start, lag"], partial(share_offsets, address, name))
+    with ThreadPoolExecutor() as pool:
+        deliveries = description["deliveries"]
+        list(pool.map(partial(check_deliveries, address), deliveries, deliveries.values()))
+
+
+def check_node(nodes: list[Broker], addresses: list[str], description: Json) -> None:
+    check_state(addresses, description["state"])
+    if "committed" in description:
+        check_transactions(addresses, description["committed"])
+    check_retry(addresses[0], description["idempotent"])
+    if "login" in description:
+        check_login(nodes[0], description["login"])
+
+
+def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
     description = json.loads(path.read_text())
     with tarfile.open(path.with_suffix(".tar.xz")) as archive:
         archive.extractall(scratch, filter="data")
@@ -255,16 +311,19 @@ def check(brokerd: str, path: Path, scratch: Path) -> None:
         # No node of a cluster is ready until a majority runs.
         with ThreadPoolExecutor(len(nodes)) as pool:
             addresses = [node.address for node in pool.map(Broker.start, nodes)]
-        check_state(addresses, description["state"])
-        if "committed" in description:
-            check_transactions(addresses, description["committed"])
-        check_retry(addresses[0], description["idempotent"])
-        if "login" in description:
-            check_login(nodes[0], description["login"])
+        match description.get("kind"):
+            case "share":
+                check_shares(addresses[0], description)
+            case "backup":
+                restore = [apus, "restore", scratch / "backup", "--bootstrap-server", addresses[0]]
+                subprocess.run(restore, check=True)
+                check_state(addresses, description["state"])
+            case _:
+                check_node(nodes, addresses, description)
     finally:
         for node in nodes:
             node.__exit__()
 
 
 if __name__ == "__main__":
-    check(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]))
+    check(sys.argv[1], sys.argv[2], Path(sys.argv[3]), Path(sys.argv[4]))

@@ -1,30 +1,20 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import LogCore
 import Testing
 
-private var goldenDirectory: String? {
-    // This file is <repository>/Tests/LogCoreTests/GoldenTests.swift.
-    var path = Substring(#filePath)
-    for _ in 0..<4 { path = path.prefix(upTo: path.lastIndex(of: "/") ?? path.startIndex) }
-    for up in ["", "/.."] {
-        let candidate = path + up + "/shared/golden/kafka-3.9"
-        if (try? PosixFileSystem().attributes(String(candidate))) ?? nil != nil {
-            return String(candidate)
-        }
-    }
-    return nil
-}
+private let goldenDirectory = fixture("golden/kafka-3.9")
 
-/// A directory that Kafka 3.9 wrote, kept beside the repository; skipped where it is not.
-@Suite(.enabled(if: goldenDirectory != nil))
+/// A directory that Kafka 3.9 wrote.
+@Suite
 struct GoldenTests {
     private func open(
         cleanly: Bool, after change: (String) throws -> Void = { _ in }
     ) throws -> (TemporaryDirectory, LogDirectory) {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/kafka"
-        try TemporaryDirectory.copy(try #require(goldenDirectory), to: path)
+        try TemporaryDirectory.copy(goldenDirectory, to: path)
         if !cleanly { try PosixFileSystem().remove(path + "/.kafka_cleanshutdown") }
         try change(path)
         let world = World(
@@ -152,7 +142,7 @@ struct GoldenTests {
             let name = "/g-txn-\(partition)/00000000000000000000.txnindex"
             let ours = try PosixFileSystem().readAll(directory.path + name, limit: 1 << 20)
             let kafkas = try PosixFileSystem().readAll(
-                try #require(goldenDirectory) + name, limit: 1 << 20)
+                goldenDirectory + name, limit: 1 << 20)
             #expect(ours == kafkas)
         }
         withExtendedLifetime(keep) {}
@@ -198,7 +188,7 @@ struct GoldenTests {
     func compactedAfterCrash() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/kafka"
-        try TemporaryDirectory.copy(try #require(goldenDirectory), to: path)
+        try TemporaryDirectory.copy(goldenDirectory, to: path)
         let files = PosixFileSystem()
         try files.remove(path + "/.kafka_cleanshutdown")
         try files.remove(path + "/recovery-point-offset-checkpoint")
@@ -217,7 +207,7 @@ struct GoldenTests {
     func embedded() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/kafka"
-        try TemporaryDirectory.copy(try #require(goldenDirectory), to: path)
+        try TemporaryDirectory.copy(goldenDirectory, to: path)
         let store = try LogStore.open(path)
         #expect(store.recovery.wasClosedCleanly)
         #expect(!store.topics().isEmpty)

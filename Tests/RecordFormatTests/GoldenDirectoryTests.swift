@@ -1,28 +1,16 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusRecordFormat
 
 /// A log directory that Apache Kafka 3.9 wrote, and what its records are.
 private enum Golden {
-    /// `shared/golden` beside the repository, found from this file upward; nil where it is not
-    /// there.
-    static let directory: String? = {
-        let files = PosixFileSystem()
-        var path = #filePath[...]
-        while let slash = path.lastIndex(of: "/"), slash > path.startIndex {
-            path = path[..<slash]
-            let candidate = "\(path)/shared/golden"
-            if let found = try? files.attributes(candidate), found.kind == .directory {
-                return candidate
-            }
-        }
-        return nil
-    }()
+    static let directory = fixture("golden")
 
     /// Every segment under a directory of the log, in order.
     static func segments(_ log: String) throws -> [Bytes] {
-        let path = "\(directory ?? "")/kafka-3.9/\(log)"
+        let path = "\(directory)/kafka-3.9/\(log)"
         let files = PosixFileSystem()
         return try files.list(path).filter { $0.hasSuffix(".log") || $0.hasSuffix(".checkpoint") }
             .map { try files.readAll("\(path)/\($0)", limit: 1 << 24) }
@@ -39,9 +27,7 @@ private enum Golden {
     }
 }
 
-@Suite(
-    "A directory of Apache Kafka 3.9",
-    .enabled(if: Golden.directory != nil, "shared/golden is not beside this repository"))
+@Suite("A directory of Apache Kafka 3.9")
 struct GoldenDirectoryTests {
     private static let logs = [
         "__cluster_metadata-0", "__consumer_offsets-0", "__consumer_offsets-1",
@@ -54,7 +40,7 @@ struct GoldenDirectoryTests {
     func records(codec: Compression) throws {
         let files = PosixFileSystem()
         let text = try files.readAll(
-            "\(Golden.directory ?? "")/kafka-3.9-expected.json", limit: 1 << 24)
+            "\(Golden.directory)/kafka-3.9-expected.json", limit: 1 << 24)
         guard case .object(let topics) = try JSON(text),
             case .array(let expected)? = topics["g-\(codec)"]
         else {

@@ -7,9 +7,7 @@ import Testing
 
 @Suite("Consumer groups behave and are stored as in Kafka 4.3")
 struct KafkaConsumerGroupTests {
-    @Test(
-        "the offsets log that Kafka wrote loads, and its records encode to the same bytes",
-        .enabled(if: KafkaDirectories.arePresent))
+    @Test("the offsets log that Kafka wrote loads, and its records encode to the same bytes")
     func kafkaLog() throws {
         let file = "../kafka-4.3/data/__consumer_offsets-0/00000000000000000000.log"
         let served = try KafkaDirectories.batches(of: file).flatMap(\.records).filter { entry in

@@ -4,10 +4,7 @@ import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@Suite(
-    "The groups' log that Kafka 3.9 wrote",
-    .enabled(
-        if: KafkaDirectories.arePresent, "the directory shared/golden is not beside the project"))
+@Suite("The groups' log that Kafka 3.9 wrote")
 struct KafkaGroupLogTests {
     private static let logs = [("group-b", 0), ("group-a", 1)] as [(String, Int)]
 

@@ -242,7 +242,7 @@ struct ShareGroupTests {
         }
     }
 
-    @Test("Kafka's share group goes on with its member", .enabled(if: KafkaDirectories.arePresent))
+    @Test("Kafka's share group goes on with its member")
     func kafkaLog() throws {
         let file = "../kafka-4.3/data/__consumer_offsets-0/00000000000000000000.log"
         let world = try ConsumerScenario(topics: [])

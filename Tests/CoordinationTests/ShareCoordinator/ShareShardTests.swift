@@ -237,9 +237,7 @@ private func write(
         }
     }
 
-    @Test(
-        "the log that Kafka 4.3 wrote loads, and its records encode to the same bytes",
-        .enabled(if: KafkaDirectories.arePresent))
+    @Test("the log that Kafka 4.3 wrote loads, and its records encode to the same bytes")
     func kafkasLog() throws {
         let records = try KafkaDirectories.batches(
             of: "../kafka-4.3/data/__share_group_state-0/00000000000000000000.log"

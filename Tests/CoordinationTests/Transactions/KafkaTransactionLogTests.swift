@@ -5,10 +5,7 @@ import Testing
 
 @testable import ApusCoordinatorShards
 
-@Suite(
-    "The transactions' log that Kafka 3.9 wrote",
-    .enabled(
-        if: KafkaDirectories.arePresent, "the directory shared/golden is not beside the project"))
+@Suite("The transactions' log that Kafka 3.9 wrote")
 struct KafkaTransactionLogTests {
     private func records(_ partition: Int) throws -> [EncodedRecord] {
         try KafkaDirectories.batches(

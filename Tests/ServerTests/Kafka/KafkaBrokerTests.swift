@@ -113,10 +113,7 @@ private struct KafkaBroker {
     }
 }
 
-@Suite(
-    "Brokers of Kafka 4.0 live in a cluster that our controller leads",
-    .enabled(
-        if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
+@Suite("Brokers of Kafka 4.0 live in a cluster that our controller leads")
 struct KafkaBrokerTests {
     private func controller() throws -> ControllerFixture {
         // What the recorded nodes know.

@@ -87,10 +87,7 @@ private struct Outcome {
     }
 }
 
-@Suite(
-    "Nodes of Kafka 4.0 are answered as their own controller answered them",
-    .enabled(
-        if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
+@Suite("Nodes of Kafka 4.0 are answered as their own controller answered them")
 struct KafkaControllerTests {
     /// How long after a request its records were written at most, in milliseconds.
     private static let patience = 1500

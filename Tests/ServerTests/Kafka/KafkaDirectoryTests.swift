@@ -9,10 +9,7 @@ import Testing
 @testable import ApusServer
 @testable import ApusSettings
 
-@Suite(
-    "Directories that Kafka 4 wrote open here",
-    .enabled(
-        if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
+@Suite("Directories that Kafka 4 wrote open here")
 struct KafkaDirectoryTests {
     @Test("a voter goes on from its snapshot, its log and its election's file")
     func voter() throws {

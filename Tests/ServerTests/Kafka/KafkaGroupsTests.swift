@@ -2,10 +2,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@Suite(
-    "The groups of a Kafka 4.3 node",
-    .enabled(
-        if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
+@Suite("The groups of a Kafka 4.3 node")
 struct KafkaGroupsTests {
     @Test("groups of all three kinds go on where they were")
     func resume() throws {

@@ -1,19 +1,14 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Foundation
 import Testing
 
-/// What the nodes of a cluster of Kafka 4.0 said to each other, as it went over the wire. It is beside the
-/// project, in shared/golden.
+/// What the nodes of a cluster of Kafka 4.0 said to each other, as it went over the wire.
 struct KafkaRecording {
     static let clusterID = "MkU3OEVBNTcwNTJENDM2Qk"
 
-    static let directory: String = {
-        // This file lies four levels below the project.
-        let project = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(4)
-        return project.joined(separator: "/") + "/../shared/golden/kafka-cluster"
-    }()
-    static let isPresent = ((try? PosixFileSystem().attributes(directory)) ?? nil) != nil
+    static let directory = fixture("golden/kafka-cluster")
 
     /// A request to a controller, and its answer.
     struct Exchange: CustomStringConvertible {

@@ -72,10 +72,7 @@ private final class KafkaVoter {
     }
 }
 
-@Suite(
-    "A voter of Kafka 4.0 beside ours",
-    .enabled(
-        if: KafkaRecording.isPresent, "the directory shared/golden is not beside the project"))
+@Suite("A voter of Kafka 4.0 beside ours")
 struct KafkaVoterTests {
     @Test("it elects our controller, and what it has fetched is committed")
     func votes() throws {
