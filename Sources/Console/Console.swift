@@ -92,7 +92,7 @@ package final class Console: Sendable {
             logins.withLock { $0.close(request.token) }
             call.reply(Reply(json: "{}"))
         case "/scan": try Scan(Arguments(request.body)).run(call)
-        case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().json))
+        case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().explanation()))
         case "/health": HealthCheck(call).run()
         case "/produce":
             try settings.requireWritable()

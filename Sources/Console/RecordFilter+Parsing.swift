@@ -1,4 +1,3 @@
-internal import ApusNetworking
 internal import ApusPrimitives
 
 extension RecordFilter.Term {
@@ -10,52 +9,58 @@ extension RecordFilter.Term {
     private static let places: Set<String> = ["partition", "offset", "time", "timestamp"]
     private static let unknownFields: Set<String> = ["key", "value", "header", "headers", "topic"]
 
-    /// - Throws: if the word looks like a query, and is not one that the console knows.
-    init(_ word: Substring) throws(HTTPRefusal) {
-        func refusal(_ advice: String) -> HTTPRefusal {
-            HTTPRefusal(.badRequest, "The search does not understand \(word). \(advice)")
-        }
-        let asText = "To find it as text, put it in quotes."
+    /// Every word is some term. One that has no other meaning is searched for as text.
+    init(_ word: Substring) {
         let plain = String(word).filter { $0 != "\"" }
-        let quotes = word.count { $0 == "\"" }
-        let field = word.prefix { $0 != ":" }
-        let hasField = field.endIndex < word.endIndex
-        let isPath = word.hasPrefix("$.") || word.hasPrefix("$[")
-        let isKnown = hasField && ["key", "value", "header"].contains(field)
-        if quotes % 2 == 1, isPath || isKnown || (quotes == 1 && word.first == "\"") {
-            throw refusal("The closing quote is missing.")
-        }
         let name = plain.prefix { $0 != "=" }
         let value =
             name.endIndex == plain.endIndex ? nil : String(plain[name.endIndex...].dropFirst())
-
-        if isPath {
-            guard Self.isPlainPath(word) else {
-                throw refusal("A path is $.name or $.list[0], alone or with =VALUE.")
-            }
+        if Self.isPath(word) {
             let path = name.dropFirst().split { $0 == "." || $0 == "[" || $0 == "]" }
             self = .member(path: path.map(String.init), value)
-        } else if isKnown {
-            let rest = String((field == "header" ? String(name) : plain).dropFirst(field.count + 1))
-            if rest.isEmpty, quotes == 0 {
-                throw refusal("Write what to find directly after the colon.")
-            }
-            self =
-                switch field {
-                case "key": .key(SoughtText(rest))
-                case "value": .value(SoughtText(rest))
-                default: .header(name: Bytes(rest), value.map(SoughtText.init))
-                }
-        } else if hasField, Self.places.contains(field.lowercased()) {
-            throw refusal("Use the fields for the partition and the start. \(asText)")
-        } else if hasField, Self.unknownFields.contains(field.lowercased()) {
-            throw refusal("The fields are key:, value: and header:. \(asText)")
-        } else if Self.operators.contains(word) {
-            throw refusal("There are no operators, and all terms must match. \(asText)")
+        } else if let rest = word.removing("key:") {
+            self = .key(SoughtText(rest))
+        } else if let rest = word.removing("value:"), Self.advice(about: word) == nil {
+            self = .value(SoughtText(rest))
+        } else if let rest = word.removing("header:") {
+            self = .header(
+                name: Bytes(String(rest.prefix { $0 != "=" })), value.map(SoughtText.init))
         } else {
             // Quotes around a term hold it together. Others are sought, as in a piece of JSON.
             self = .anywhere(SoughtText(word == "\"\(plain)\"" ? plain : String(word)))
         }
+    }
+
+    /// What to write instead, if the word looks like a query that the console does not know.
+    static func advice(about word: Substring) -> String? {
+        let asText = "To find it as text, put it in quotes."
+        let quotes = word.count { $0 == "\"" }
+        let field = word.prefix { $0 != ":" }
+        let hasField = field.endIndex < word.endIndex
+        let isKnown = hasField && ["key", "value", "header"].contains(field)
+        if quotes % 2 == 1, isPath(word) || isKnown || (quotes == 1 && word.first == "\"") {
+            return "The closing quote is missing."
+        }
+        if isPath(word) {
+            return isPlainPath(word) ? nil : "A path is $.name or $.list[0], alone or with =VALUE."
+        }
+        if isKnown {
+            let rest = word.dropFirst(field.count + 1)
+            let isEmpty = rest.isEmpty || field == "header" && rest.first == "=" && quotes == 0
+            return isEmpty ? "Write what to find directly after the colon." : nil
+        }
+        if hasField, places.contains(field.lowercased()) {
+            return "Use the fields for the partition and the start. \(asText)"
+        }
+        if hasField, unknownFields.contains(field.lowercased()) {
+            return "The fields are key:, value: and header:. \(asText)"
+        }
+        return operators.contains(word)
+            ? "There are no operators, and all terms must match. \(asText)" : nil
+    }
+
+    private static func isPath(_ word: Substring) -> Bool {
+        word.hasPrefix("$.") || word.hasPrefix("$[")
     }
 
     /// Whether a path has no wildcard, slice or comparison other than one `=`, outside of quotes.
@@ -91,5 +96,12 @@ extension RecordFilter.Term {
             "a JSON member \(path.joined(separator: "."))"
                 + (value.map { " that is “\($0)”" } ?? "")
         }
+    }
+}
+
+extension Substring {
+    /// What follows the prefix, without quotes; nil if it does not have the prefix.
+    fileprivate func removing(_ prefix: String) -> String? {
+        hasPrefix(prefix) ? String(dropFirst(prefix.count)).filter { $0 != "\"" } : nil
     }
 }

@@ -17,11 +17,12 @@ struct RecordFilter: Sendable {
         case member(path: [String], String?)
     }
 
+    private let words: [Substring]
     private let terms: [Term]
 
     init(_ text: String) throws(HTTPRefusal) {
         var isQuoted = false
-        let words = text.split { character in
+        words = text.split { character in
             if character == "\"" { isQuoted.toggle() }
             return character == " " && !isQuoted
         }
@@ -30,13 +31,19 @@ struct RecordFilter: Sendable {
                 .badRequest, "A search has at most \(Self.termLimit) terms. Put a phrase in quotes."
             )
         }
-        var terms: [Term] = []
-        for word in words { terms.append(try Term(word)) }
-        self.terms = terms
+        terms = words.map(Term.init)
     }
 
     /// The reply to `POST /filter`: how each term was understood.
-    var json: String { #"{"terms":[\#(terms.map(\.meaning.json).joined(separator: ","))]}"# }
+    ///
+    /// - Throws: advice, if a term looks like a mistake. `POST /scan` searches for it all the same.
+    func explanation() throws(HTTPRefusal) -> String {
+        for word in words {
+            guard let advice = Term.advice(about: word) else { continue }
+            throw HTTPRefusal(.badRequest, "The search does not understand \(word). \(advice)")
+        }
+        return #"{"terms":[\#(terms.map(\.meaning.json).joined(separator: ","))]}"#
+    }
 
     func matches(_ record: Record) -> Bool {
         lazy var document = record.value.flatMap {

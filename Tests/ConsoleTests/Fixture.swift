@@ -97,9 +97,11 @@ struct Fixture {
         return reply?.status
     }
 
-    func scan(from: Int64, to: Int64, more: String = "") throws -> JSONValue {
+    func scan(from: Int64, to: Int64, for search: String = "", more: String = "") throws
+        -> JSONValue
+    {
         let body =
-            #"{"leader":"1","topic":"t","partition":"0","search":"","from":"\#(from)","to":"\#(to)"\#(more)}"#
+            #"{"leader":"1","topic":"t","partition":"0","search":\#(search.json),"from":"\#(from)","to":"\#(to)"\#(more)}"#
         return try JSONValue(try #require(send("POST /scan", Bytes(body))).body)
     }
 }

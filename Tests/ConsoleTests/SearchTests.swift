@@ -74,6 +74,23 @@ struct SearchTests {
         #expect(reply?.body.text?.hasPrefix("The search does not understand") == true)
     }
 
+    @Test(
+        "a scan searches for what the page would advise against",
+        arguments: [
+            "NOT FOUND", "offset:5", "x = y", "a OR b", "Key:a", "topic:t", "value:", #""paid"#,
+            #"value:"a"#, "key:", #"key:"a"#, "$.a>3", "$..a", "$.l[0", "$.",
+        ])
+    func scansWithoutAdvice(search: String) throws {
+        let text = #"NOT FOUND offset:5 x = y OR b Key:a topic:t "paid value:"a"#
+        let value = search.hasPrefix("$") ? #"{"a>3":1,"a":1,"l":[1]}"# : text
+        var builder = RecordBatchBuilder(baseOffset: .zero, compression: .none)
+        builder.append(timestamp: Timestamp(1), key: nil, value: Bytes("-"))
+        builder.append(timestamp: Timestamp(1), key: Bytes("a"), value: Bytes(value))
+        let batch = try builder.build()
+        fixture.broker.records.withLock { $0 = batch }
+        #expect(offsets(try fixture.scan(from: 0, to: 2, for: search)) == ["1"])
+    }
+
     @Test("the page is told how each term was understood")
     func meanings() throws {
         let search = #"user:42 key:"a b" $."a>b"=1"#
