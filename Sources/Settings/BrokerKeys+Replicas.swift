@@ -25,10 +25,10 @@ extension ConfigurationKey {
             """),
         .init(
             "replica.alter.log.dirs.io.max.bytes.per.second", .long, default: "9223372036854775807",
-            limit: .atLeast(0), .medium, update: .clusterWide,
+            .medium, update: .clusterWide,
             """
             The limit on bytes per second that this broker copies when it moves replicas between \
-            its own log directories.
+            its own log directories. A negative value means no limit.
             """),
         .init(
             "log.check.interval.ms", .long, default: "604800000", limit: .atLeast(-1), .low,
@@ -70,7 +70,8 @@ package struct ReplicaConfiguration: Equatable, Sendable {
         checkBytesPerSecond = values.int("log.check.io.max.bytes.per.second")
         leaderBytesPerSecond = values.int64("leader.replication.throttled.rate")
         followerBytesPerSecond = values.int64("follower.replication.throttled.rate")
-        moveBytesPerSecond = values.int64("replica.alter.log.dirs.io.max.bytes.per.second")
+        let moveRate = values.int64("replica.alter.log.dirs.io.max.bytes.per.second")
+        moveBytesPerSecond = moveRate < 0 ? .max : moveRate
         fillBytesPerSecond =
             values.bool("cluster.balance.enable")
             ? values.int64("cluster.balance.max.bytes.per.second") : nil

@@ -139,12 +139,6 @@ extension ConfigurationKey {
             that the records after it can be deleted.
             """),
     ]
-
-    /// Whether a bad value in server.properties is only a warning. Releases without share groups
-    /// ignored these settings, and a file that they started with must still start.
-    var toleratesBadValue: Bool {
-        name.hasPrefix("group.share.") || name.hasPrefix("share.coordinator.")
-    }
 }
 
 extension ShareGroupSettings {

@@ -16,8 +16,9 @@ package enum ConfigurationDocumentation {
                 + "Settings that Kafka does not have are marked \"Apus only\".",
             "`brokerd` reads settings from a Kafka properties file and from `--override "
                 + "key=value`, which takes precedence. Unknown names and invalid values prevent "
-                + "startup, and are all reported at once. Only for `group.share.*` and "
-                + "`share.coordinator.*` is an invalid value a warning, and the default is used.",
+                + "startup, and are all reported at once. Only for `group.share.*`, "
+                + "`share.coordinator.*` and `replica.alter.log.dirs.io.max.bytes.per.second` "
+                + "is an invalid value a warning, and the default is used.",
             "",
             "*Cluster-wide* settings can be changed while the broker runs; the others are "
                 + "read only at startup.",

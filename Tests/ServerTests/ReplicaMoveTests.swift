@@ -82,6 +82,22 @@ import Testing
         #expect(try after.produce("t", batch(["last"])).baseOffset == Int64(expected.count))
     }
 
+    @Test("a negative rate is no limit", arguments: [-1, Int64.min])
+    func negativeRate(rate: Int64) throws {
+        try fixture.restart(with: [
+            "log.dirs=\(directories.joined(separator: ","))",
+            "replica.alter.log.dirs.io.max.bytes.per.second=\(rate)",
+        ])
+        let client = try fixture.connect()
+        try client.createTopic("t")
+        let value = String(repeating: "a", count: 700_000)
+        for _ in 0..<3 { #expect(try client.produce("t", batch([value])).errorCode == 0) }
+        let home = try #require(try homes(of: "t", client).first)
+        let other = try #require(directories.first { $0 != home })
+        #expect(try move("t", to: other, client) == .noError)
+        try eventually { try homes(of: "t", client) == [other] }
+    }
+
     @Test("a throttled move waits, goes on after a restart, and ends when the throttle is lifted")
     func throttledAcrossRestart() throws {
         let own = ["log.dirs=\(directories.joined(separator: ","))"]
