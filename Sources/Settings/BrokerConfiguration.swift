@@ -210,8 +210,10 @@ package struct BrokerConfiguration: Sendable {
         return lines
     }
 
+    #if APUS_SABOTAGE
     /// For a test of the simulator: each step of a group copies a list of all groups.
     package mutating func copyAllGroups() { groups.copiesAllGroups = true }
+    #endif
 }
 
 extension GroupSettings {

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusSimulation
 internal import Glibc
 
 /// The command line: a command, then its options.
@@ -9,6 +10,7 @@ enum Simulate {
                simulate fuzz [--seconds N] [--seed S] [--memory MIB] [TARGET…]
                simulate fuzz --list
                \(LogOptions.usage)
+               simulate races
         TARGET is a name from the list, or the part of one before a slash.
         """
 
@@ -18,6 +20,7 @@ enum Simulate {
             switch words.first {
             case "fuzz": fuzz(Array(words.dropFirst()))
             case "log": log(Array(words.dropFirst()))
+            case "races" where words.count == 1: listRaces()
             case let word? where word.hasPrefix("--"): seeds(words, of: .broker)
             case let word?:
                 if let subject = SeedSubject(rawValue: word) {
@@ -51,6 +54,20 @@ enum Simulate {
         } catch {
             stop("\(error.description)\n\(usage)")
         }
+    }
+
+    /// Prints each race, the kind of seed that searches for it, and whether seeds are known to find it.
+    private static func listRaces() -> Bool {
+        for race in Sabotage.allCases where race.isRace {
+            let subject: SeedSubject =
+                switch race {
+                case .verificationLostInMove: .transactions
+                case .releaseAfterReopening: .shares
+                default: .cluster
+                }
+            print(race.rawValue, subject.rawValue, race.isTooRareForSeeds ? "rare" : "found")
+        }
+        return true
     }
 
     private static func log(_ arguments: [String]) -> Bool {

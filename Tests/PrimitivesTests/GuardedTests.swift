@@ -12,7 +12,6 @@ struct GuardedTests {
         }
         func lockOrderBroken(_ message: String) { messages.append(message) }
         func wait(until isOver: @escaping () -> Bool) { messages.append("waits: \(!isOver())") }
-        func hasSabotage(_ name: StaticString) -> Bool { "\(name)" == "known" }
     }
     private struct Failure: Error {}
 
@@ -63,12 +62,6 @@ struct GuardedTests {
             wakeUp.sleep()
         }
         #expect(recorder.messages == ["waits: true", "waits: false"])
-    }
-
-    @Test("only a scheduler switches a sabotage on")
-    func sabotage() {
-        #expect(!isSabotaged("known"))
-        _ = record { #expect(isSabotaged("known") && !isSabotaged("other")) }
     }
 
     @Test("threads exclude each other")

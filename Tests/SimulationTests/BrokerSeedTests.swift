@@ -6,7 +6,7 @@ import Testing
 struct BrokerSeedTests {
     @Test(
         "what clients are promised is kept, whatever goes wrong",
-        arguments: sampled(1...3, oneIn: 3))
+        arguments: 1...3)
     func legal(seed: UInt64) throws {
         let outcome = try BrokerSeed(seed: seed).run()
         #expect(outcome.batches > 0)
@@ -68,11 +68,11 @@ struct BrokerSeedTests {
 
     @Test(
         "a broken server is found out, by what is wrong with it",
-        arguments: sampled(Sabotage.allCases.filter { symptoms(of: $0) != nil }, oneIn: 4))
+        arguments: Sabotage.allCases.filter { symptoms(of: $0) != nil })
     func sabotage(_ sabotage: Sabotage) throws {
         let (words, first) = try #require(Self.symptoms(of: sabotage))
         searchSeeds(for: sabotage, from: first, limit: 400, symptoms: words) {
-            try BrokerSeed(seed: $0, sabotage: sabotage).run()
+            try BrokerSeed(seed: $0, sabotage: $1).run()
         }
     }
 }

@@ -21,16 +21,17 @@ struct BusySeedTests {
                 "CreateTopics is not answered", "DeleteTopics is not answered",
                 "Produce is not answered",
             ]
+        case .copiedGroups: ["one turn of the loop allocates"]
         default: ["ApiVersions is not answered", "Heartbeat is not answered"]
         }
     }
 
     @Test(
         "a server that keeps others waiting is found out",
-        arguments: Sabotage.allCases.filter(\.isOfWork))
+        arguments: Sabotage.allCases.filter { $0.isOfWork && $0.isCompiledIn })
     func sabotage(_ sabotage: Sabotage) {
         searchSeeds(for: sabotage, from: 1, limit: 50, symptoms: Self.symptoms(of: sabotage)) {
-            try BusySeed(seed: $0, sabotage: sabotage).run()
+            try BusySeed(seed: $0, sabotage: $1).run()
         }
     }
 }

@@ -8,7 +8,7 @@ import Testing
 struct ClusterIncidentTests {
     @Test(
         "the cluster keeps its promises through an incident",
-        arguments: sampled(ClusterIncident.allCases.reversed(), oneIn: 5))
+        arguments: ClusterIncident.allCases)
     func incident(_ incident: ClusterIncident) throws {
         #expect(try ClusterSeed(seed: 2, incident: incident).run().batches > 0)
     }

@@ -21,10 +21,10 @@ struct ClusterSeedTests {
         (.ignoredMinimum, 1),
     ]
 
-    @Test("broken replication is found out", arguments: sampled(findings, oneIn: 2))
+    @Test("broken replication is found out", arguments: findings)
     func sabotage(_ sabotage: Sabotage, first: UInt64) {
         searchSeeds(for: sabotage, from: first, limit: 400) {
-            try ClusterSeed(seed: $0, sabotage: sabotage).run()
+            try ClusterSeed(seed: $0, sabotage: $1).run()
         }
     }
 }

@@ -34,7 +34,7 @@ struct PowerCutTests {
         try prepare(scene)
         scene.record()
         try body(scene)
-        for cut in sampled(scene.cuts, oneIn: 3) {
+        for cut in scene.cuts {
             // Each of the last changes alone lost or kept; of the others all or none.
             for survival in Survival.all(of: cut.disk.unsynced.suffix(10)) {
                 do {

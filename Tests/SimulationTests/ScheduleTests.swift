@@ -11,7 +11,7 @@ struct ScheduleTests {
     func everyCut(name: String) throws {
         let schedule = try #require(LogSchedule.all.first { $0.name == name })
         var failures: [String] = []
-        for cut in sampled(try schedule.cuts(), oneIn: 5) {
+        for cut in try schedule.cuts() {
             do {
                 try schedule.trial(cut, .one(of: cut.disk.unsynced, cut: cut.change))
             } catch {

@@ -48,6 +48,21 @@ struct SeedProcessTests {
         #expect(run.lines.last?.hasSuffix(": all legal") == true)
     }
 
+    @Test("workers' excuses add up to those of the seeds alone")
+    func excuses() throws {
+        func counts(_ arguments: String...) throws -> [Substring: Int] {
+            let lines = try Run(arguments).lines.filter { $0.hasPrefix("excused ") }
+            return Dictionary(
+                uniqueKeysWithValues: lines.map {
+                    ($0.drop { $0 != ":" }, Int($0.split(separator: " ")[1]) ?? 0)
+                })
+        }
+        let alone = try ["1", "2", "3"].map { try counts("--seed", $0) }
+        let together = try counts("--seeds", "1..3")
+        #expect(!together.isEmpty)
+        #expect(together == alone.reduce([:]) { $0.merging($1, uniquingKeysWith: +) })
+    }
+
     @Test("a trap or a hang is a failure of its seed; all other seeds are run")
     func mishaps() throws {
         let run = try Run([

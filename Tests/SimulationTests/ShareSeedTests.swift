@@ -26,11 +26,11 @@ struct ShareSeedTests {
 
     @Test(
         "a broken share group is found out",
-        arguments: sampled(Sabotage.allCases.filter(\.isOfShares), oneIn: 3))
+        arguments: Sabotage.allCases.filter(\.isOfShares))
     func sabotage(_ sabotage: Sabotage) {
         let (words, first) = Self.symptoms(of: sabotage)
         searchSeeds(for: sabotage, from: first, limit: 200, symptoms: words) {
-            try ShareSeed(seed: $0, sabotage: sabotage).run()
+            try ShareSeed(seed: $0, sabotage: $1).run()
         }
     }
 }

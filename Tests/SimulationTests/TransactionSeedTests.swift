@@ -32,6 +32,6 @@ struct TransactionSeedTests {
     func sabotage(_ sabotage: Sabotage) {
         searchSeeds(
             for: sabotage, from: Self.firstSeed(of: sabotage), limit: 200, symptoms: Self.symptoms
-        ) { try TransactionSeed(seed: $0, sabotage: sabotage).run() }
+        ) { try TransactionSeed(seed: $0, sabotage: $1).run() }
     }
 }

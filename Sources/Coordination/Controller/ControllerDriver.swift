@@ -254,9 +254,11 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             }
         }
         // An append may end the leadership. Then another leader's records can be committed at these offsets.
-        guard state.phase == .active(epoch) || isSabotaged("decisionAfterLeadership") else {
-            return nil
-        }
+        #if APUS_SABOTAGE
+        if state.phase != .active(epoch), !isSabotaged("decisionAfterLeadership") { return nil }
+        #else
+        if state.phase != .active(epoch) { return nil }
+        #endif
         for case .partitionChange(let change) in decision.records
         where change.leaderRecoveryState == LeaderRecoveryState.recovering.rawValue {
             uncleanCount.add(1, ordering: .relaxed)

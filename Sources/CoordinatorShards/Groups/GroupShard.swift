@@ -75,7 +75,9 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     }
 
     package mutating func perform(_ step: (inout GroupShard) -> [GroupEffect]) -> [GroupEffect] {
+        #if APUS_SABOTAGE
         if settings.copiesAllGroups { withExtendedLifetime(overview.groups) {} }
+        #endif
         return step(&self)
     }
 

@@ -6,18 +6,22 @@ public protocol ThreadScheduler: AnyObject {
     func lockOrderBroken(_ message: String)
     /// Lets other threads run until `isOver` returns true. It is not called again after that.
     func wait(until isOver: @escaping () -> Bool)
+    #if APUS_SABOTAGE
     /// Whether this run has the sabotage of that name.
     func hasSabotage(_ name: StaticString) -> Bool
+    #endif
 }
 
-/// Whether the simulator has put a known race back, to prove that its seeds find it. Always false in a daemon.
+#if APUS_SABOTAGE
+/// Whether the simulator has put a known race back, to prove that its seeds find it.
 ///
-/// Ask only on the rare path on which the protection against the race acts.
+/// Only the simulator's build sets `APUS_SABOTAGE`, so no daemon or embedder compiles a caller.
 ///
 /// - Parameter name: a case of the simulator's `Sabotage`.
-public func isSabotaged(_ name: StaticString) -> Bool {
+package func isSabotaged(_ name: StaticString) -> Bool {
     HeldLocks.scheduler?.hasSabotage(name) ?? false
 }
+#endif
 
 extension Sequence {
     /// The elements of a hash table, for a caller that takes a lock for each. Their order differs from run to

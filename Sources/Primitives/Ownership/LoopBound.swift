@@ -38,7 +38,10 @@ public struct LoopBound<State>: @unchecked Sendable {
 
     /// As `value`, but only debug builds check the loop. For the path of each request.
     @inlinable public var hotValue: State {
-        assert(loop.isCurrent, "state was used off its loop")
+        // Not an `assert`: the simulator's build is optimised, and sets DEBUG.
+        #if DEBUG
+        precondition(loop.isCurrent, "state was used off its loop")
+        #endif
         return state
     }
 

@@ -49,10 +49,15 @@ package final class Publication: Sendable {
     package func publish(_ image: MetadataImage, _ changes: MetadataChanges) {
         let before = partitions.view.now.settings
         change {
-            let isLate = isSabotaged("lateTopicForShard")
-            if !isLate { observer.metadataWillChange(to: image) }
+            #if APUS_SABOTAGE
+            if isSabotaged("lateTopicForShard") {
+                partitions.apply(image, changes)
+                observer.metadataWillChange(to: image)
+                return true
+            }
+            #endif
+            observer.metadataWillChange(to: image)
             partitions.apply(image, changes)
-            if isLate { observer.metadataWillChange(to: image) }
             return true
         }
         if !changes.hasBrokerSettings { return }

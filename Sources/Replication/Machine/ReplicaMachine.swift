@@ -152,12 +152,7 @@ package struct ReplicaMachine: Sendable {
         case .proposalAccepted(let proposal, let inSync, let partitionEpoch):
             var assignment = leadership.assignment
             // A smaller set waits for the metadata, which also says how many replicas acks=all needs.
-            let isOpen =
-                role?.openProposal == proposal
-                || role?.epoch == proposal.leaderEpoch && isSabotaged("lateProposalResponse")
-            guard isOpen, inSync.count >= assignment.inSync.count else {
-                break
-            }
+            guard isOpen(proposal), inSync.count >= assignment.inSync.count else { break }
             (assignment.inSync, assignment.partitionEpoch) = (inSync, partitionEpoch)
             apply(assignment, at: now, mayJoin, &effects)
         case .proposalRefused(let proposal):
@@ -171,7 +166,9 @@ package struct ReplicaMachine: Sendable {
             moveCount &+= 1
             effects.insert(.endWaits)
         case .truncationEnded:
+            #if APUS_SABOTAGE
             if phase != .truncating, isSabotaged("electedDuringTruncation") { break }
+            #endif
             precondition(phase == .truncating, "no truncation was under way")
             phase = electedPhase
         case .moveEnded:
@@ -192,6 +189,13 @@ package struct ReplicaMachine: Sendable {
         if role.highWatermark != before.highWatermark { effects.insert(.highWatermarkMoved) }
     }
 
+    private func isOpen(_ proposal: LeaderRole.Proposal) -> Bool {
+        #if APUS_SABOTAGE
+        if isSabotaged("lateProposalResponse") { return role?.epoch == proposal.leaderEpoch }
+        #endif
+        return role?.openProposal == proposal
+    }
+
     private mutating func apply(
         _ new: Leadership, at now: MonotonicTime, _ mayJoin: LeaderRole.MayJoin,
         _ effects: inout Effects
@@ -199,9 +203,10 @@ package struct ReplicaMachine: Sendable {
         let old = leadership
         if new.epoch > old.epoch {
             (leadership, role) = (new, nil)
-            if canMove || phase == .truncating && isSabotaged("electedDuringTruncation") {
-                phase = electedPhase
-            }
+            if canMove { phase = electedPhase }
+            #if APUS_SABOTAGE
+            if phase == .truncating, isSabotaged("electedDuringTruncation") { phase = electedPhase }
+            #endif
             effects.insert(.endWaits)
             return
         }

@@ -55,13 +55,19 @@ extension Partition {
         logStart: Offset
     ) throws(Refusal) -> Bool {
         let whole = try Self.wholeBatches(of: records, upTo: generation.leaderEpoch)
+        #if APUS_SABOTAGE
         let checksEarly = isSabotaged("epochOutsideLock")
         if checksEarly {
             try withState { (state) throws(Refusal) in try requireFollowing(in: generation, &state)
             }
         }
+        #endif
         return try perform { (state, wakeups) throws(Refusal) in
+            #if APUS_SABOTAGE
             if !checksEarly { try requireFollowing(in: generation, &state) }
+            #else
+            try requireFollowing(in: generation, &state)
+            #endif
             let log = state.log
             do throws(LogError) {
                 let before = try log.logEndOffset

@@ -132,9 +132,9 @@ extension Partition {
                     isSettled: offset == slice.logEndOffset && offset == committed
                         && state.machine.leadership.assignment.inSync.contains(follower.id))
             } catch {
-                if wakeups.hasProposal, isSabotaged("droppedProposal") {
-                    wakeups.hasProposal = false
-                }
+                #if APUS_SABOTAGE
+                if isSabotaged("droppedProposal") { wakeups.hasProposal = false }
+                #endif
                 throw Refusal(error)
             }
         }

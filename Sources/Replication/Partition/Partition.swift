@@ -213,7 +213,9 @@ package final class Partition: Sendable {
         perform { state, wakeups in
             state.log = new
             step(.moveEnded, &state, &wakeups)
+            #if APUS_SABOTAGE
             if isSabotaged("verificationLostInMove") { state.verifications = Verifications() }
+            #endif
         }
         return true
     }

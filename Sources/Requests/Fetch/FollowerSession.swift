@@ -189,9 +189,13 @@ final class FollowerSession: PartitionWaiter, Sendable {
         let places = state.open
         let reading = held.reading.reading(places.compactMap { state.entries[$0]?.target })
         var outcome = reading.read(isNews: isNews)
+        #if APUS_SABOTAGE
         if park(at: places, outcome.sources), isSabotaged("quietPartition") {
             outcome = reading.read()
         }
+        #else
+        _ = park(at: places, outcome.sources)
+        #endif
         let isEnough =
             isLast || outcome.isCutShort || outcome.byteCount >= reading.minBytes
             || outcome.data.contains { $0.errorCode != 0 }

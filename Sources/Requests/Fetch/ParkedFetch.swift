@@ -176,8 +176,12 @@ final class ParkedFetch: PartitionWaiter, Sendable {
         if places.count == reading.plan.targets.count { return true }
         for place in places {
             let source = state.sources[place]
-            if source.wasLeading, !source.partition.isLeading, !isSabotaged("fetchAtFormerLeader") {
+            if source.wasLeading, !source.partition.isLeading {
+                #if APUS_SABOTAGE
+                if !isSabotaged("fetchAtFormerLeader") { return true }
+                #else
                 return true
+                #endif
             }
             do throws(Refusal) {
                 let slice = try reading.read(

@@ -91,9 +91,11 @@ struct DeleteRecordsHandler: RequestHandler {
                 if isLast { throw Refusal(.requestTimedOut, "replicas still have the records") }
                 open.append(wait)
             } catch {
+                #if APUS_SABOTAGE
                 if error.code == .notLeaderOrFollower, isSabotaged("deletionAcrossLeaders") {
                     continue
                 }
+                #endif
                 response.topics[wait.topic].partitions[wait.part].errorCode = error.code.rawValue
             }
         }

@@ -232,7 +232,9 @@ extension ShardDriver where Shard: ~Copyable {
     private func loadLater(after error: LogReadError) {
         world.log(.error, "\(Shard.subject) of \(partition.id) cannot be loaded: \(error)")
         giveUp(.unread("\(partition.id) cannot be read: \(error)"))
+        #if APUS_SABOTAGE
         if isSabotaged("unreadCoordinator") { return }
+        #endif
         scope.schedule(after: loadBackoff.next()) { [self] in load() }
     }
 

@@ -112,8 +112,12 @@ package final class ShareLeader: Sendable {
                     // The member may have opened another session by now, and acquired records in it. Then this
                     // one counts as replaced. Nothing is acquired between the check and the release.
                     let isReplaced = sessions.withLock { $0.contains(session.member) }
-                    if isReplaced, !isSabotaged("releaseAfterReopening") { return }
-                    machine.release(session.member.id)
+                    #if APUS_SABOTAGE
+                    if isSabotaged("releaseAfterReopening") {
+                        return machine.release(session.member.id)
+                    }
+                    #endif
+                    if !isReplaced { machine.release(session.member.id) }
                 }
             }
         }

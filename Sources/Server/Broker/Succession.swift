@@ -21,8 +21,10 @@ final class Succession: Sendable {
     /// Whether this image or an earlier one shows it. For one thread at a time.
     func hasHappened(in image: MetadataImage) -> Bool {
         if isReplaced.load(ordering: .relaxed) { return true }
-        guard let known = image.broker(node), known.epoch > epoch, !isSabotaged("ignoredSuccessor")
-        else { return false }
+        guard let known = image.broker(node), known.epoch > epoch else { return false }
+        #if APUS_SABOTAGE
+        if isSabotaged("ignoredSuccessor") { return false }
+        #endif
         isReplaced.store(true, ordering: .relaxed)
         failed("another process has registered as broker \(node); only one may have that node.id")
         return true

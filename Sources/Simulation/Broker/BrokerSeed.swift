@@ -15,6 +15,13 @@ package final class BrokerSeed: TroubledSeed {
         package let steps: Int
         /// Batches that were acknowledged, or sent where no acknowledgement is asked for.
         package let batches: Int
+        package let excuses: [Excuse: Int]
+
+        init(of scene: some Scene, since start: MonotonicTime, batches: Int) {
+            simulatedMilliseconds = scene.agenda.now.milliseconds(since: start)
+            (fingerprint, steps) = (scene.agenda.fingerprint, scene.agenda.stepCount)
+            (self.batches, excuses) = (batches, scene.judge.excuses)
+        }
     }
 
     let scene: BrokerScene
@@ -72,8 +79,7 @@ package final class BrokerSeed: TroubledSeed {
         try audit()
         if checkInterval <= 5000, random.chance(2) { try auditBehindCrash() }
         return Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
+            of: scene, since: start,
             batches: population.producers.reduce(0) { $0 + $1.settledCount })
     }
 

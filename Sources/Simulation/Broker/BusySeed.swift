@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// Phases: all threads that clean logs are held up by their throttle; hundreds of groups commit
 /// offsets, many at once; then all these offsets go at the same time, since they expire or their
 /// topic is deleted. `Bystander`s want something all the while. The first of them that has to wait
-/// too long ends the run.
+/// too long ends the run. So does a turn of the loop that allocates much: mostly it copies a table.
 package final class BusySeed {
     private let scene: BrokerScene
     private let caller: Caller
@@ -23,6 +23,8 @@ package final class BusySeed {
     private static let partitions = 10
     /// Commits under way at once.
     private static let burst = 40
+    /// Bytes that one turn may ask for in large pieces.
+    private static let allocationLimit: UInt64 = 2 << 20
 
     private static let overrides = [
         "log.cleaner.threads=2", "log.cleaner.io.max.bytes.per.second=2000",
@@ -66,13 +68,15 @@ package final class BusySeed {
         try loseOffsets()
         let answers = bystanders.map(\.answerCount)
         scene.judge.require(answers.allSatisfy { $0 > 0 }, "some bystander got nothing: \(answers)")
+        let allocated = scene.agenda.largestAllocation
+        scene.judge.require(
+            allocated <= Self.allocationLimit,
+            "one turn of the loop allocates more than \(Self.allocationLimit) bytes")
         stopClients()
         scene.broker.stop()
         try scene.pass(milliseconds: 1)
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: answers.reduce(0, +))
+            of: scene, since: start, batches: answers.reduce(0, +))
     }
 
     private func stopClients() {

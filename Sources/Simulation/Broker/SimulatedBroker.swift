@@ -93,11 +93,16 @@ package final class SimulatedBroker {
         ]
         let command = DaemonCommandLine(.brokerd, files: SimulatedDisk(), hostName: "broker")
         let words = (overrides + settings.overrides).flatMap { ["--override", $0] }
-        guard case .run(var configuration, _) = command.parse(words) else {
+        guard case .run(let parsed, _) = command.parse(words) else {
             throw Violation("the settings are refused: \(words)")
         }
-        if settings.sabotage == .copiedGroups { configuration.copyAllGroups() }
-        self.configuration = configuration
+        #if APUS_SABOTAGE
+        var sabotaged = parsed
+        if settings.sabotage == .copiedGroups { sabotaged.copyAllGroups() }
+        configuration = sabotaged
+        #else
+        configuration = parsed
+        #endif
     }
 
     package var isUp: Bool {
@@ -206,8 +211,9 @@ package final class SimulatedBroker {
             started.broker = try Broker.start(
                 configuration, world: world, network: settings.sabotage.wrapped(run.network)
             ) { [judge] reason in
-                let isExcused = run.disk.isOff || run.hadFailingSyncs.isSet
-                judge.require(isExcused, "the broker gives up: \(reason)")
+                let hasFailed = run.disk.isOff || run.hadFailingSyncs.isSet
+                judge.require(
+                    judge.excuse(.failedDisk, if: hasFailed), "the broker gives up: \(reason)")
                 run.gaveUp.set()
             }
             run.disk.endLies()

@@ -17,6 +17,7 @@ package final class Judge: Sendable {
     }
 
     private let found = Mutex<String?>(nil)
+    private let excuseCounts = Mutex<[Excuse: Int]>([:])
     private let circumstances = Mutex(Circumstances())
     private let clock: any Clock
     private let start: MonotonicTime
@@ -45,6 +46,15 @@ package final class Judge: Sendable {
     }
 
     // MARK: What may be excused
+
+    /// How often each excuse has applied.
+    package var excuses: [Excuse: Int] { excuseCounts.withLock { $0 } }
+
+    /// Counts the excuse if it applies, and returns whether it does. Ask only once the check itself has failed.
+    @discardableResult func excuse(_ excuse: Excuse, if applies: Bool = true) -> Bool {
+        if applies { excuseCounts.withLock { $0[excuse, default: 0] += 1 } }
+        return applies
+    }
 
     /// Until when a wake-up may be late only because a simulated thread runs whole.
     var endOfLateWakeups: MonotonicTime {
@@ -95,6 +105,7 @@ package final class Judge: Sendable {
     /// after.
     func requireRetriable(_ code: ErrorCode?, _ otherwise: @autoclosure () -> String) {
         guard let code, code.isRetriable else { return accuse(otherwise()) }
+        excuse(.retriableError)
         let (healed, up) = circumstances.withLock { ($0.healed, $0.up) }
         guard let healed, let up else { return }
         let well = clock.monotonic().milliseconds(since: max(healed, up))

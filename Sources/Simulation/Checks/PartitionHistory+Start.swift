@@ -14,7 +14,7 @@ extension PartitionHistory {
     ) -> Astray {
         let isByLoss = mayBeOutOfRange(offset, reachedIn: era, asked: asked)
         judge.require(
-            isByLoss || offset < start.limit,
+            offset < start.limit || judge.excuse(.outOfRangeAfterLoss, if: isByLoss),
             "\(reader): offset \(offset) of \(name) is out of range, though nothing was lost since "
                 + "it was reached, and nothing deleted beyond \(start.limit)")
         return Astray(position: offset, isByLoss: isByLoss, life: judge.life)

@@ -149,7 +149,7 @@ final class PartitionHistory {
 
     /// A client is told to try again.
     func requireRetriable(_ code: ErrorCode?, _ otherwise: @autoclosure () -> String) {
-        if !isServed, let code, code.isRetriable { return }
+        if judge.excuse(.unservedPartition, if: !isServed && code?.isRetriable == true) { return }
         judge.requireRetriable(code, otherwise())
     }
 
@@ -243,7 +243,7 @@ final class PartitionHistory {
         for entry in acknowledged where entry.offset >= log.start {
             let found = log[entry.offset]
             if found == entry.mark { continue }
-            if !mayBeLost(entry.offset, era: entry.era) {
+            if !judge.excuse(.lostRecord, if: mayBeLost(entry.offset, era: entry.era)) {
                 judge.accuse(
                     "\(name) lost \(entry.mark), acknowledged at offset \(entry.offset): there is "
                         + (found?.description ?? "nothing"))
@@ -272,6 +272,9 @@ final class PartitionHistory {
             let last = highest[mark.producer] ?? before
             if first[mark.producer] == nil { first[mark.producer] = mark.number }
             let isRepeat = !once.insert(mark).inserted
+            if lowered[mark] != nil, isRepeat || mark.number != last + 1 {
+                judge.excuse(.duplicateOrReordered)
+            }
             switch lowered[mark] ?? promises[mark.producer] {
             case nil:
                 judge.accuse("\(place): \(mark) is of a producer that does not write here")
@@ -299,7 +302,7 @@ final class PartitionHistory {
     private func follows(_ mark: RecordMark, on last: Int32, in log: Log) -> Bool {
         if mark.number == last + 1 { return true }
         if mark.number <= last { return false }
-        if mayHaveLost { return true }
+        if judge.excuse(.gapInRecords, if: mayHaveLost) { return true }
         // Where earlier ones were written once more, those between may be the first ones, deleted.
         let deleted = Set(acknowledged.filter { $0.offset < log.start }.map(\.mark))
         return (last + 1..<mark.number).allSatisfy {

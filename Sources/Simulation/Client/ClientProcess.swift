@@ -52,6 +52,7 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
                     try await run(program, settings)
                     break
                 } catch let error as KafkaError where isExpected(error) || Task.isCancelled {
+                    judge.excuse(.clientError, if: !Task.isCancelled)
                     note("starts again: \(error)")
                     await sleep(100...1000)
                 } catch {

@@ -90,9 +90,7 @@ package final class ClientSeed: NodesSeed {
         try heal()
         try finish()
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: ledger.acknowledgedCount)
+            of: scene, since: start, batches: ledger.acknowledgedCount)
     }
 
     // MARK: Phases

@@ -69,10 +69,13 @@ final class Caller: LinkOwner, @unchecked Sendable {
         return answers.values
     }
 
-    /// Sends a request, whatever becomes of it.
-    func send<Request: RequestMessage>(_ request: Request, version: Int16) {
+    /// Sends a request without waiting. `done` gets nil if the connection is lost.
+    func send<Request: RequestMessage>(
+        _ request: Request, version: Int16,
+        done: @escaping @Sendable (Request.Response?) -> Void = { _ in }
+    ) {
         scene.onLoop { [link] in
-            link.call(request, version: version, patience: Self.patience) { _ in }
+            link.call(request, version: version, patience: Self.patience) { done(try? $0.get()) }
         }
     }
 

@@ -127,7 +127,9 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         let sent = loop.now
         let timer = loop.schedule(at: sent.adding(milliseconds: patience)) { [weak self] in
             guard let self else { return }
-            ranOut(correlation, patience, mustAnswer: !mayAskOthers && !isExcused(sent))
+            let excuse: Excuse? =
+                isExcused(sent) ? .pausedNode : mayAskOthers ? .waitingForOthers : nil
+            ranOut(correlation, patience, excuse: excuse)
         }
         pending.append(
             Pending(correlation: correlation, name: "\(Request.apiKey)", timer: timer) {
@@ -176,11 +178,13 @@ final class ClientLink: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    private func ranOut(_ correlation: Int32, _ patience: Int64, mustAnswer: Bool) {
+    private func ranOut(_ correlation: Int32, _ patience: Int64, excuse: Excuse?) {
         guard let late = pending.first(where: { $0.correlation == correlation }),
             case .open(let connection) = phase
         else { return }
-        if mustAnswer, connection.isWhole {
+        if connection.isWhole, let excuse {
+            judge.excuse(excuse)
+        } else if connection.isWhole {
             judge.accuse(
                 "\(name): \(late.name) is not answered within \(patience) ms on a connection that "
                     + "is whole")

@@ -265,13 +265,15 @@ final class SimulatedConsumer: LinkOwner, @unchecked Sendable {
     private func checkWait(
         since sent: MonotonicTime, _ asked: [Int64], _ moments: [PartitionHistory.Moment]
     ) {
-        if settings.minBytes > 1 || link.isSlow || judge.hasBrokerGone(since: sent) { return }
+        let mayBeLate = settings.minBytes > 1 || link.isSlow || judge.hasBrokerGone(since: sent)
         for (index, history) in topic.histories.prefix(asked.count).enumerated()
         where history.era == moments[index].era {
             guard let known = history.knownSince(asked[index]) else { continue }
-            let waited = loop.now.milliseconds(since: max(known, sent, judge.endOfLateWakeups))
+            let waited = loop.now.milliseconds(since: max(known, sent))
+            let sinceHandOver = loop.now.milliseconds(since: max(known, judge.endOfLateWakeups))
             judge.require(
-                waited <= Self.wakingMilliseconds,
+                waited <= Self.wakingMilliseconds || judge.excuse(.lateWakeUp, if: mayBeLate)
+                    || judge.excuse(.slowHandOver, if: sinceHandOver <= Self.wakingMilliseconds),
                 "\(name): a long poll sleeps on for \(waited) ms, though \(history.name) has "
                     + "records at \(asked[index])")
         }

@@ -267,7 +267,8 @@ final class SimulatedProducer: LinkOwner, @unchecked Sendable {
             settings.depth > 1 && batch.isRepeated
             && (mayBeOvertaken || judge.starts > batch.sentAtStart && history.start.limit > 0)
         judge.require(
-            wasForgotten || mayBeRepeat,
+            judge.excuse(.forgottenProducer, if: wasForgotten)
+                || judge.excuse(.forgottenBatches, if: mayBeRepeat),
             "producer \(number): error \(code) for sequence "
                 + "\(batch.baseSequence ?? -1), though nothing was lost")
         if mayBeRepeat { expectOfUnsettled(mayBeOvertaken ? .inAnyOrder : .atLeastOnce) }

@@ -89,10 +89,13 @@ final class ClusterCommitter: @unchecked Sendable {
             self?.answered(code) { committer in
                 let offset = found?.committedOffset ?? -1
                 let isPresent = term?.leader == coordinator && term == committer.term
-                let mayKnowLess =
-                    committer.era > era || !isPresent || committer.abandoned.contains(offset)
-                committer.judge.require(
-                    (offset >= least || mayKnowLess) && offset <= committer.sent,
+                let judge = committer.judge
+                let knowsEnough =
+                    offset >= least || judge.excuse(.lostOffset, if: committer.era > era)
+                    || judge.excuse(.deposedCoordinatorOffset, if: !isPresent)
+                    || judge.excuse(.abandonedCommit, if: committer.abandoned.contains(offset))
+                judge.require(
+                    knowsEnough && offset <= committer.sent,
                     "\(committer.group) has committed \(offset), acknowledged was \(least), sent "
                         + "\(committer.sent)")
                 // What a coordinator returns is committed, even if the commit's own response was lost.

@@ -62,6 +62,7 @@ final class ClusterConsumer: @unchecked Sendable {
     private func goBack() -> Bool {
         if era == history.era { return false }
         let end = history.keptEnd(since: era)
+        judge.excuse(.rereadRecords, if: end < log.end)
         log.cut(at: end)
         committed.end = min(committed.end, Int64(end))
         era = history.era
@@ -131,6 +132,7 @@ final class ClusterConsumer: @unchecked Sendable {
         case .noError: break
         case .offsetOutOfRange
         where link.isDeposed(link.known[partition]?.leader ?? -1, asLeaderOf: partition):
+            judge.excuse(.deposedLeaderOutOfRange)
             return tryAgain()
         case let code? where code.mayHaveMoved: return tryAgain()
         case let code:

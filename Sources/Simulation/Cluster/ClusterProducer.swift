@@ -113,6 +113,7 @@ final class ClusterProducer: @unchecked Sendable {
             self?.trace(batch, sentTo: leader, response)
             // A deposed leader lacks what its successors accepted: see docs/limits.md.
             if isDeposed, response?.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue {
+                self?.scene.judge.excuse(.deposedLeaderRefusesSequence)
                 self?.repeatLater()
                 return
             }
@@ -147,10 +148,16 @@ final class ClusterProducer: @unchecked Sendable {
         let able = before.isr + before.eligibleLeaderReplicas
         let holders = found.find(at: offset, of: history.name)
         let confirmed = holders.union(found.findIncludingFormer(at: offset, of: history.name))
-        if confirmed.count >= link.topic.minimumInSync, holders.isSuperset(of: able) { return }
+        if confirmed.count >= link.topic.minimumInSync, holders.isSuperset(of: able) {
+            let areEnough = holders.count >= link.topic.minimumInSync
+            scene.judge.excuse(areEnough ? .belowMinimumWithCopies : .belowMinimumWithFormerCopies)
+            return
+        }
         // Should others have joined, the metadata says so soon.
         link.later(Self.settling...Self.settling) { [weak self] in
-            guard let self, standing?.partitionEpoch == before.partitionEpoch else { return }
+            guard let self else { return }
+            let hasChanged = standing?.partitionEpoch != before.partitionEpoch
+            if scene.judge.excuse(.belowMinimumWhileChanging, if: hasChanged) { return }
             scene.judge.accuse(
                 "producer \(number): \(history.name) acknowledges for all while in sync are only "
                     + "\(before.isr)")
@@ -178,9 +185,9 @@ final class ClusterProducer: @unchecked Sendable {
         // The leader's clock says another time.
         case .invalidTimestamp: repeatLater()
         // A loss of power took what the log had of it, and so this batch, too.
-        case .outOfOrderSequenceNumber,
-            .unknownProducerId
-        where history.mayHaveLost && identityEra < history.era:
+        case .outOfOrderSequenceNumber where mayBeForgotten,
+            .unknownProducerId where mayBeForgotten:
+            scene.judge.excuse(.forgottenProducer)
             identity = nil
             nextSequence = Int32(sent.count)
             batch?.baseSequence = 0
@@ -192,6 +199,8 @@ final class ClusterProducer: @unchecked Sendable {
                     + (sent.isRepeated ? "sent again" : "sent once"))
         }
     }
+
+    private var mayBeForgotten: Bool { history.mayHaveLost && identityEra < history.era }
 
     private func repeatLater() {
         batch?.isRepeated = true

@@ -23,6 +23,7 @@ final class ClusterScene: ClientScene {
     private var relocations = 0
     /// Called with the newest metadata when a node knows more than any did before.
     var whenMetadataChanges: (MetadataImage) -> Void = { _ in }
+    var afterEachStep: () -> Void = {}
 
     static let clientHost = "client"
     static let allDirectories = ["/data", "/more"]
@@ -71,6 +72,7 @@ final class ClusterScene: ClientScene {
     }
 
     func somethingHappened() {
+        afterEachStep()
         guard nodes.contains(where: { $0.metadataOffset > metadataOffset }), let image = nodes.image
         else { return }
         metadataOffset = image.provenance.offset

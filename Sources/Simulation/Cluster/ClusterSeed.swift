@@ -29,6 +29,7 @@ package final class ClusterSeed: NodesSeed {
     var networkTroubles = 0
     var powerLosses = PowerLosses()
     let committedBatches: CommittedBatchCheck
+    private let leaderAppends: LeaderAppendCheck
     var incidentRandom: SeededRandom
     let incident: ClusterIncident
     /// The node that the incident breaks or restores.
@@ -118,6 +119,7 @@ package final class ClusterSeed: NodesSeed {
             ? SideLoad(beside: topic.name, in: scene, seed: random.next()) : nil
         self.random = random
         committedBatches = CommittedBatchCheck(topic, in: scene)
+        leaderAppends = LeaderAppendCheck(of: topic.name, in: scene)
         victim = scene.nodes[incidentRandom.below(scene.nodes.count)]
     }
 
@@ -140,9 +142,7 @@ package final class ClusterSeed: NodesSeed {
         try audit()
         try stopAll()
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: producers.reduce(0) { $0 + $1.settledCount })
+            of: scene, since: start, batches: producers.reduce(0) { $0 + $1.settledCount })
     }
 
     private func stopClients() {

@@ -64,18 +64,24 @@ final class CommittedBatchCheck: @unchecked Sendable {
         // A copy for a move to another log directory is not the replica yet.
         if components[1].hasSuffix("-future") { return }
         let directory = "/\(components[0])/\(name)"
-        if discard.path == directory, unassigned[index].contains(node) { return }
+        let isUnassigned = discard.path == directory && unassigned[index].contains(node)
+        if judge.excuse(.reassignedReplica, if: isUnassigned) { return }
 
         let affected =
             isFile ? [discard.path] : disk.paths.filter { $0.hasPrefix(discard.path + "/") }
         var lost = affected.flatMap { batches(in: $0, from: discard.position, on: disk) }
             .filter(topic.committed[index].contains)
-        if let revived = revived[node]?[index] { lost.removeAll(where: revived.contains) }
+        if let revived = revived[node]?[index] {
+            judge.excuse(.revivedBatches, if: lost.contains(where: revived.contains))
+            lost.removeAll(where: revived.contains)
+        }
         if lost.isEmpty { return }
         if discard.path.hasPrefix(directory + "/") {
             let undamaged = StoredLog(directory, on: disk).batches
-            if undamaged.first?.start != 0 { return }
-            lost = lost.filter(Set(undamaged).contains)
+            let intact = undamaged.first?.start == 0 ? lost.filter(Set(undamaged).contains) : []
+            judge.excuse(.damagedLog, if: intact.count < lost.count)
+            lost = intact
+            if lost.isEmpty { return }
         }
         let others = disk.paths.filter {
             $0.hasSuffix(".log") && Self.path($0, belongsTo: name) && !Self.isDoomed($0)

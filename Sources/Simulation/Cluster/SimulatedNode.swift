@@ -83,8 +83,9 @@ final class SimulatedNode: @unchecked Sendable {
     private var isDiskHanging = false
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
-    /// Observes the disk of each process that starts from now on.
+    /// These observe the disk of each process that starts from now on.
     var whenDiscarding: Discard.Observer?
+    var whenWriting: SimulatedDisk.WriteObserver?
 
     /// What it knows of the cluster; nil if it was never up.
     var image: MetadataImage? {
@@ -191,16 +192,16 @@ final class SimulatedNode: @unchecked Sendable {
 
     private func makeRun(_ content: DiskState) -> Run {
         let interleaving = pauses.map { Interleaving(host, plan: $0, agenda: agenda) }
-        let costs: WorkCosts = interleaving == nil ? .machine : .interleaved
         let disk = SimulatedDisk(
-            content, seed: seed &+ runs, clock: agenda.clock, costs: costs,
+            content, seed: seed &+ runs, clock: agenda.clock, costs: .machine,
             willCall: { interleaving?.willCallDisk() })
         disk.observeDiscards(whenDiscarding)
+        disk.observeWrites(whenWriting)
         let lifetime = Lifetime(interleavedBy: interleaving)
         let background = SimulatedBackground(agenda: agenda, lifetime: lifetime)
         let network = SimulatedNetwork(
             fabric: fabric, host: host, lifetime: lifetime, loops: 2, seed: seed &+ runs,
-            costs: costs, isSettled: { background.isIdle })
+            costs: .machine, isSettled: { background.isIdle })
         let run = Run(disk: disk, lifetime: lifetime, background: background, network: network)
         trouble(run)
         return run

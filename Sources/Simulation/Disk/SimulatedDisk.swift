@@ -16,6 +16,7 @@ package final class SimulatedDisk: FileSystem {
         var refusedForRoom = 0
         var locks: Set<String> = []
         var whenDiscarding: Discard.Observer?
+        var whenWriting: WriteObserver?
         /// By file, where its last write began, if that write failed.
         var failedWrites: [Int: Int] = [:]
         let defects: DiskDefects
@@ -24,6 +25,9 @@ package final class SimulatedDisk: FileSystem {
         let trace: (any LogSink)?
         let observe: (@Sendable (DiskState) -> Void)?
     }
+
+    /// Gets the path with which a file was opened, and bytes that are written to it. It must not call the disk.
+    typealias WriteObserver = @Sendable (String, Bytes) -> Void
 
     /// No file grows beyond it: the disk is full then.
     static let fileSizeLimit = 64 << 20
@@ -68,6 +72,8 @@ package final class SimulatedDisk: FileSystem {
     func observeDiscards(_ observer: Discard.Observer?) {
         core.withLock { $0.whenDiscarding = observer }
     }
+
+    func observeWrites(_ observer: WriteObserver?) { core.withLock { $0.whenWriting = observer } }
 
     /// How many writes did not fit into `faults.capacity`.
     package var refusedForRoom: Int { core.withLock { $0.refusedForRoom } }

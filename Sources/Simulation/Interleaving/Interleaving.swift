@@ -94,9 +94,11 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
 
     func lockOrderBroken(_ message: String) { plan.judge.accuse("\(name): \(message)") }
 
+    #if APUS_SABOTAGE
     func hasSabotage(_ name: StaticString) -> Bool {
         plan.sabotage != .none && plan.sabotage.rawValue == name.description
     }
+    #endif
 
     // MARK: Sleeping
 

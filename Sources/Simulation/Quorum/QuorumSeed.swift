@@ -81,9 +81,7 @@ package final class QuorumSeed: TroubledSeed {
         scene.healAndExpectProgress()
         try scene.requireLegal()
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: scene.rules.batchCount)
+            of: scene, since: start, batches: scene.rules.batchCount)
     }
 
     /// The nodes start one after the other, and one may go during the first election.

@@ -74,7 +74,9 @@ final class ClusterMember: SideClient, @unchecked Sendable {
                 hasLostHeartbeat = epoch > 0
                 return
             }
-            if term == scene.nodes.coordinator(of: Self.groupID) { take(response, sent: sent) }
+            let isReplaced = term != scene.nodes.coordinator(of: Self.groupID)
+            if scene.judge.excuse(.deposedCoordinatorHeartbeat, if: isReplaced) { return }
+            take(response, sent: sent)
         }
     }
 
@@ -97,7 +99,7 @@ final class ClusterMember: SideClient, @unchecked Sendable {
                 TopicPartition(topic: LongPoller.topic, partition: PartitionIndex($0))
             }
         }
-        if hasLostHeartbeat { return }
+        if scene.judge.excuse(.lostHeartbeat, if: hasLostHeartbeat) { return }
         let isRevoking = !before.allSatisfy(owned.contains)
         let end = (isRevoking ? firstSent : sent).adding(
             milliseconds: Int64(Self.sessionMilliseconds))

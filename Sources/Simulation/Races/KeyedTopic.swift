@@ -99,7 +99,8 @@ final class KeyedTopic: SideClient, @unchecked Sendable {
             else { return stepLater() }
             askStart { [self] start, _ in
                 scene.judge.require(
-                    start >= offset || before != processes,
+                    start >= offset
+                        || scene.judge.excuse(.logStartMovesBack, if: before != processes),
                     "\(name) begins at \(start), though records before \(offset) were deleted")
                 stepLater()
             }

@@ -49,11 +49,13 @@ final class NewTopics: SideClient, @unchecked Sendable {
         let request = OffsetFetchRequest(of: topic, for: name)
         link.ask(term?.leader ?? -1, request, version: 7) { [self] result in
             if let response = try? result.get(), response.errorCode == 0,
-                let found = response.topics.first?.partitions.first, found.errorCode == 0,
-                term == scene.nodes.coordinator(of: name), era == self.era
+                let found = response.topics.first?.partitions.first, found.errorCode == 0
             {
+                let isReplaced = term != scene.nodes.coordinator(of: name)
                 scene.judge.require(
-                    found.committedOffset == Self.offset,
+                    found.committedOffset == Self.offset
+                        || scene.judge.excuse(.lostOffset, if: era != self.era)
+                        || scene.judge.excuse(.deposedCoordinatorOffset, if: isReplaced),
                     "\(name): the coordinator has forgotten the offset of \(topic) at once")
             }
             delete()

@@ -168,7 +168,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
-    /// An interleaved run finds it.
+    /// It needs an interleaved run.
     package var isRace: Bool {
         switch self {
         case .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
@@ -178,6 +178,20 @@ package enum Sabotage: String, CaseIterable, Sendable {
             true
         default: false
         }
+    }
+
+    /// A race that random seeds are not known to find. docs/internals/testing.md says which test covers it.
+    package var isTooRareForSeeds: Bool {
+        [.quietPartition, .lateProposalResponse, .decisionAfterLeadership].contains(self)
+    }
+
+    /// Whether this build can do it. The wrong paths within the server exist only if `APUS_SABOTAGE` is set.
+    package var isCompiledIn: Bool {
+        #if APUS_SABOTAGE
+        true
+        #else
+        !isRace && self != .copiedGroups
+        #endif
     }
 
     /// `TransactionSeed` finds it.

@@ -90,13 +90,10 @@ final class ShareHistory {
         guard (1...rules.deliveryLimit).contains(new.count) else {
             return "and the limit is \(rules.deliveryLimit)"
         }
-        if fetch.leader != nil, new.offset >= deletedBelow {
-            if let (type, time) = record.finished, time <= fetch.sent {
-                return "though its \(type == .accept ? "acceptance" : "rejection") was confirmed"
-            }
-            if let (count, time) = record.released, time <= fetch.sent, new.count <= count {
-                return "though its release with count \(count) was confirmed"
-            }
+        if new.offset >= deletedBelow, let problem = confirmation(against: new, in: record),
+            !judge.excuse(.deposedLeaderRedelivers, if: fetch.leader == nil)
+        {
+            return problem
         }
         for old in record.deliveries where fetch.term != nil && old.fetch.term == fetch.term {
             if old.count == new.count { return "as it was to \(old.fetch.member)" }
@@ -106,6 +103,17 @@ final class ShareHistory {
             {
                 return "while \(old.fetch.member) holds it"
             }
+        }
+        return nil
+    }
+
+    /// The confirmed acknowledgement that rules the delivery out.
+    private func confirmation(against new: Delivery, in record: Record) -> String? {
+        if let (type, time) = record.finished, time <= new.fetch.sent {
+            return "though its \(type == .accept ? "acceptance" : "rejection") was confirmed"
+        }
+        if let (count, time) = record.released, time <= new.fetch.sent, new.count <= count {
+            return "though its release with count \(count) was confirmed"
         }
         return nil
     }
@@ -146,7 +154,7 @@ final class ShareHistory {
                 return $0.lockedUntil > now && fetch.term == request.term && fetch.isSessionIntact()
             }
             judge.require(
-                request.term == nil || !areHeld,
+                judge.excuse(.lockInDoubt, if: request.term == nil || !areHeld),
                 "\(request.member) gets error \(code) for records of partition \(partition) that it "
                     + "holds: \(acknowledgements.map(\.delivery.offset))")
         case let error:

@@ -84,7 +84,7 @@ final class ShareLedger {
         if record.isAborted, rules.readsCommitted {
             return known.deliveries.isEmpty && letter == nil ? nil : "was aborted, and is passed on"
         }
-        let mayBeArchived = known.rejections > 0 || mayBeExhausted(record, known, in: history)
+        lazy var mayBeArchived = known.rejections > 0 || mayBeExhausted(record, known, in: history)
         if let letter {
             if !mayBeArchived || stored[history.partition].accepted.contains(record.offset) {
                 return "has a dead letter without a reason"
@@ -106,6 +106,8 @@ final class ShareLedger {
         let earliest = now.adding(milliseconds: -age - Self.afterlife)
         let passed = stored[history.partition].starts.first { $0.offset > record.offset }?.at ?? now
         let unseen = history.lostFetches.count { $0.sent < passed && $0.lost > earliest }
-        return Int(known.deliveries.map(\.count).max() ?? 0) + unseen >= rules.deliveryLimit
+        let seen = Int(known.deliveries.map(\.count).max() ?? 0)
+        return seen >= rules.deliveryLimit
+            || judge.excuse(.unseenDeliveries, if: seen + unseen >= rules.deliveryLimit)
     }
 }

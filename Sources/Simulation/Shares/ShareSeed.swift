@@ -109,9 +109,7 @@ package final class ShareSeed: NodesSeed {
         try heal()
         try audit()
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: ledger.histories.reduce(0) { $0 + $1.confirmedCount })
+            of: scene, since: start, batches: ledger.histories.reduce(0) { $0 + $1.confirmedCount })
     }
 
     private var clients: [SideClient] {

@@ -19,6 +19,7 @@ package final class Agenda: Sendable {
         var random: SeededRandom
         var fingerprint: UInt64 = 0xcbf2_9ce4_8422_2325
         var steps = 0
+        var largestAllocation: UInt64 = 0
     }
     private let state: Mutex<State>
     package let clock: SimulatedClock
@@ -43,6 +44,14 @@ package final class Agenda: Sendable {
 
     /// Puts something that happened into the fingerprint.
     package func note(_ word: UInt64) { state.withLock { $0.mix(word) } }
+
+    /// The most bytes that one turn of a loop has asked for in `LargeAllocations`. It varies a little from run to
+    /// run, so nothing that happens may depend on it.
+    var largestAllocation: UInt64 { state.withLock { $0.largestAllocation } }
+
+    func turnAllocated(_ bytes: UInt64) {
+        if bytes > 0 { state.withLock { $0.largestAllocation = max($0.largestAllocation, bytes) } }
+    }
 
     /// The seed's next number from 0 to `bound - 1`.
     package func choose(below bound: Int) -> Int { state.withLock { $0.random.below(bound) } }

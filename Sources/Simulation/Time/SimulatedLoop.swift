@@ -143,12 +143,14 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
         turnBegan = began
         let end = lifetime.perform(on: agenda.clock) {
             if lifetime.interleaving != nil { runner = ObjectIdentifier(HeldLocks.current) }
+            let allocated = LargeAllocations.byteCount
             runJobs()
             while !lifetime.isOver, let timer = timers.popDue(at: began) {
                 spend(costs.timer)
-                run(timer)
+                timer()
             }
             runJobs()
+            agenda.turnAllocated(LargeAllocations.byteCount - allocated)
             runner = nil
         } ifItSleeps: { [self] in
             endTurn(at: agenda.now)
@@ -175,14 +177,7 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
     private func runJobs() {
         let due = jobs
         jobs = []
-        for job in due where !lifetime.isOver { run(job) }
-    }
-
-    private func run(_ job: Agenda.Job) {
-        if costs.allocatedByte == 0 { return job() }
-        let before = LargeAllocations.byteCount
-        job()
-        spend(Int64(LargeAllocations.byteCount - before) * costs.allocatedByte)
+        for job in due where !lifetime.isOver { job() }
     }
 
     /// Bytes have come in, or go out.

@@ -99,7 +99,8 @@ final class TransactionLink: @unchecked Sendable {
     private func isOfDeposed(_ node: Int32, _ addressee: Addressee, _ code: Int16) -> Bool {
         guard case .leader(let index) = addressee, code == ErrorCode.offsetOutOfRange.rawValue
         else { return false }
-        return link.isDeposed(node, asLeaderOf: index)
+        return link.topic.histories[index].judge.excuse(
+            .deposedLeaderOutOfRange, if: link.isDeposed(node, asLeaderOf: index))
     }
 
     private func node(of addressee: Addressee) -> Int32? {

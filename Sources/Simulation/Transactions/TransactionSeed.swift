@@ -94,9 +94,7 @@ package final class TransactionSeed: NodesSeed {
         try heal()
         try audit()
         return BrokerSeed.Outcome(
-            simulatedMilliseconds: scene.agenda.now.milliseconds(since: start),
-            fingerprint: scene.agenda.fingerprint, steps: scene.agenda.stepCount,
-            batches: ledger.committedCount)
+            of: scene, since: start, batches: ledger.committedCount)
     }
 
     private func stopClients() {

@@ -1,3 +1,5 @@
+internal import ApusSimulation
+
 /// What the command line asks of the simulated broker, cluster, transactions, share group, client or quorum.
 struct SeedOptions {
     let subject: SeedSubject
@@ -38,6 +40,10 @@ struct SeedOptions {
     }
 
     private func sabotage(_ word: String?) throws(InvalidOption) -> String {
+        if let word, Sabotage(rawValue: word)?.isCompiledIn == false {
+            throw InvalidOption(
+                description: "this build lacks \(word); scripts/simulate makes one that has it")
+        }
         if let word, subject.sabotages.contains(word) { return word }
         let names = subject.sabotages.joined(separator: ", ")
         throw InvalidOption(description: "--sabotage takes one of \(names)")

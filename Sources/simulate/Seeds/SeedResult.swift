@@ -1,18 +1,23 @@
+internal import ApusSimulation
+
 /// What became of one seed.
 ///
 /// A worker says it in lines: what is wrong, indented, if something is; then `passed SEED
-/// MILLISECONDS BATCHES` or `failed SEED`.
+/// MILLISECONDS BATCHES [EXCUSE=COUNT]...` or `failed SEED`.
 enum SeedResult {
     /// - Parameters:
     ///   - milliseconds: simulated ones; 0 where no time is simulated.
     ///   - batches: those that were acknowledged; 0 where there are none.
-    case passed(milliseconds: Int64 = 0, batches: Int = 0)
+    ///   - excuses: how often each one applied.
+    case passed(milliseconds: Int64 = 0, batches: Int = 0, excuses: [Excuse: Int] = [:])
     case failed(String)
 
     /// The lines of `seed`, each with its end.
     func lines(of seed: UInt64) -> String {
         switch self {
-        case .passed(let milliseconds, let batches): "passed \(seed) \(milliseconds) \(batches)\n"
+        case .passed(let milliseconds, let batches, let excuses):
+            "passed \(seed) \(milliseconds) \(batches)"
+                + excuses.map { " \($0.rawValue)=\($1)" }.joined() + "\n"
         case .failed(let text): "\(Self.indented(text))\nfailed \(seed)\n"
         }
     }
@@ -24,11 +29,18 @@ enum SeedResult {
         let words = line.split(separator: " ")
         guard words.count > 1, UInt64(words[1]) == seed else { return nil }
         switch (words[0], words.count) {
-        case ("passed", 4):
+        case ("passed", 4...):
             guard let milliseconds = Int64(words[2]), let batches = Int(words[3]) else {
                 return nil
             }
-            self = .passed(milliseconds: milliseconds, batches: batches)
+            var excuses: [Excuse: Int] = [:]
+            for parts in words.dropFirst(4).map({ $0.split(separator: "=") }) {
+                guard parts.count == 2, let excuse = Excuse(rawValue: String(parts[0])),
+                    let count = Int(parts[1])
+                else { return nil }
+                excuses[excuse] = count
+            }
+            self = .passed(milliseconds: milliseconds, batches: batches, excuses: excuses)
         case ("failed", 2): self = .failed(text.joined(separator: "\n"))
         default: return nil
         }

@@ -1,3 +1,4 @@
+internal import ApusSimulation
 internal import Glibc
 
 /// What came of the seeds so far. Failures are told as they come.
@@ -11,21 +12,35 @@ struct SeedTally {
     private(set) var failures = 0
     private(set) var simulatedMilliseconds: Int64 = 0
     private(set) var batches = 0
+    private var excuses: [Excuse: (count: Int, seeds: Int)] = [:]
 
     init(command: @escaping (UInt64) -> String) { self.command = command }
 
     mutating func add(_ seed: UInt64, _ result: SeedResult) {
         seeds += 1
         switch result {
-        case .passed(let milliseconds, let batches):
+        case .passed(let milliseconds, let batches, let applied):
             simulatedMilliseconds += milliseconds
             self.batches += batches
+            for (excuse, count) in applied {
+                let before = excuses[excuse] ?? (0, 0)
+                excuses[excuse] = (before.count + count, before.seeds + 1)
+            }
         case .failed(let text):
             failures += 1
             if failures > Self.toldFailures { return }
             print("\(command(seed))\n\(SeedResult.indented(text))")
             // Whoever reads a pipe sees it now, not when the buffer is full.
             fflush(nil)
+        }
+    }
+
+    /// One line for each excuse that applied in a seed that passed.
+    var excuseLines: [String] {
+        Excuse.allCases.compactMap { excuse in
+            excuses[excuse].map {
+                "excused \($0.count) in \($0.seeds) of \(seeds) seeds: \(excuse.explanation)"
+            }
         }
     }
 }

@@ -9,10 +9,11 @@ final class ControllerField {
     let scene: ClusterScene
     private let callers: [Caller]
 
-    init(seed: UInt64 = 1) throws {
+    init(seed: UInt64 = 1, sabotage: Sabotage = .none, isInterleaved: Bool = false) throws {
         scene = try ClusterScene(
             of: 3, seed: seed,
-            overrides: ["broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000"])
+            overrides: ["broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000"],
+            sabotage: sabotage, isInterleaved: isInterleaved)
         scene.fabric.weather = .calm
         callers = scene.nodes.map { [scene] in Caller(scene, to: $0) }
         for node in scene.nodes { node.start() }

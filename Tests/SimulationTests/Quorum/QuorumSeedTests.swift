@@ -31,7 +31,7 @@ struct QuorumSeedTests {
     func sabotage(_ sabotage: QuorumSabotage) throws {
         let first = try #require(Self.seeds[sabotage])
         searchSeeds(for: sabotage, from: first, limit: 2000, symptoms: [sabotage.crime]) {
-            try QuorumSeed(seed: $0, sabotage: sabotage).run()
+            try QuorumSeed(seed: $0, sabotage: $1).run()
         }
     }
 }

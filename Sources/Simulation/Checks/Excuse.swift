@@ -1,0 +1,92 @@
+/// A reason for which a checker accepts what it would otherwise report.
+///
+/// `Judge` counts an excuse when the check would have failed without it. A run of seeds prints the counts, so an
+/// excuse that hides most of a check is as visible as one that is never needed.
+package enum Excuse: String, CaseIterable, Sendable {
+    // Power cuts
+    case lostRecord
+    case gapInRecords
+    case rereadRecords
+    case outOfRangeAfterLoss
+    case forgottenProducer
+    case lostOffset
+    case damagedLog
+
+    // Producers
+    case retriableError
+    case unservedPartition
+    case forgottenBatches
+    case duplicateOrReordered
+
+    // Leaders and coordinators that were replaced
+    case deposedLeaderRefusesSequence
+    case deposedLeaderOutOfRange
+    case deposedLeaderRedelivers
+    case deposedCoordinatorOffset
+    case deposedCoordinatorHeartbeat
+    case lostHeartbeat
+    case abandonedCommit
+
+    // Replicas
+    case belowMinimumWithCopies
+    case belowMinimumWithFormerCopies
+    case belowMinimumWhileChanging
+    case reassignedReplica
+    case revivedBatches
+    case logStartMovesBack
+
+    // Time
+    case pausedNode
+    case waitingForOthers
+    case lateWakeUp
+    case slowHandOver
+    case failedDisk
+
+    // Share groups and the client
+    case unseenDeliveries
+    case lockInDoubt
+    case clientError
+
+    /// What was accepted, and why.
+    package var explanation: String {
+        switch self {
+        case .lostRecord: "an acknowledged record is gone after a power cut"
+        case .gapInRecords: "a producer's records have a gap after a power cut"
+        case .rereadRecords: "a consumer had read records that a power cut may have taken"
+        case .outOfRangeAfterLoss: "a consumer's position is out of range after a power cut"
+        case .forgottenProducer: "a sequence is refused after a power cut"
+        case .lostOffset: "a committed offset is gone after a power cut"
+        case .damagedLog: "committed batches are discarded from a log that a power cut damaged"
+        case .retriableError: "a single broker returns a retriable error during or after a fault"
+        case .unservedPartition: "a retriable error for a partition that has not been served yet"
+        case .forgottenBatches: "a retry is refused after a restart or after it was overtaken"
+        case .duplicateOrReordered: "the records of such a retry are duplicated or out of order"
+        case .deposedLeaderRefusesSequence:
+            "a deposed leader refuses a sequence, which a real client would not retry"
+        case .deposedLeaderOutOfRange: "a deposed leader says that an offset is out of range"
+        case .deposedLeaderRedelivers: "a deposed leader delivers a finished record again"
+        case .deposedCoordinatorOffset: "a replaced coordinator returns an older offset"
+        case .deposedCoordinatorHeartbeat: "a replaced coordinator's heartbeat response is ignored"
+        case .lostHeartbeat: "an assignment is not checked, because a heartbeat was lost"
+        case .abandonedCommit: "a commit without a response takes effect after a later one"
+        case .belowMinimumWithCopies:
+            "acks=all succeeds below the minimum ISR, and enough replicas have the batch"
+        case .belowMinimumWithFormerCopies:
+            "the same, counting a replica that had the batch when it lost power"
+        case .belowMinimumWhileChanging:
+            "acks=all succeeds below the minimum ISR, which changes within a second"
+        case .reassignedReplica: "a replica is deleted after a reassignment"
+        case .revivedBatches: "a restored node discards batches that every replica had lost"
+        case .logStartMovesBack: "deleted records return after a restart or a change of the ISR"
+        case .pausedNode: "a paused node does not respond in time"
+        case .waitingForOthers: "a request that waits for other clients does not end in time"
+        case .lateWakeUp:
+            "a long poll wakes late: it wants more bytes, reads slowly, or its broker has gone"
+        case .slowHandOver: "a long poll wakes late, because a simulated job ran on a slow disk"
+        case .failedDisk: "a broker stops after its disk has failed"
+        case .unseenDeliveries: "a record reaches its delivery limit only with lost fetches"
+        case .lockInDoubt: "an acknowledgement is refused, and its lock or leader may have ended"
+        case .clientError: "a program gets an error that the client's manual allows"
+        }
+    }
+}
