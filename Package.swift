@@ -201,6 +201,12 @@ let package = Package(
     ]
 )
 
+// APUS_WITHOUT names targets and products to leave out, so that the scripts' builds compile only what they run.
+if let names = Context.environment["APUS_WITHOUT"]?.split(separator: ",").map(String.init) {
+    package.targets.removeAll { names.contains($0.name) }
+    package.products.removeAll { names.contains($0.name) }
+}
+
 // SwiftPM builds every test target before it runs one test. APUS_TESTS names the only ones to build.
 if let names = Context.environment["APUS_TESTS"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { $0.isTest && !names.contains($0.name) }

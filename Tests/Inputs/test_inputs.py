@@ -192,14 +192,19 @@ class Inputs(unittest.TestCase):
 def main():
     if os.getpid() != 1:
         if subprocess.run([*ISOLATE, "true"], check=False).returncode != 0:
+            count = len(unittest.defaultTestLoader.getTestCaseNames(Inputs))
             print("left out: this user may not create namespaces", file=sys.stderr)
+            print(f"0 passed, 0 failed, {count} skipped")
             return
         os.execvp("unshare", [*ISOLATE, sys.executable, *sys.argv])
     subprocess.run(
         "ip link set lo up && mount -t tmpfs none /dev/shm"
         r" && printf '127.0.0.1 localhost\n127.0.0.11 k1\n127.0.0.12 k2\n127.0.0.13 k3\n' > /dev/shm/hosts"
         " && mount --bind /dev/shm/hosts /etc/hosts", shell=True, check=True)
-    unittest.main(argv=[sys.argv[0], *sys.argv[3:]])
+    result = unittest.main(argv=[sys.argv[0], *sys.argv[3:]], exit=False).result
+    failed = len(result.failures) + len(result.errors)
+    print(f"{result.testsRun - failed} passed, {failed} failed")
+    sys.exit(1 if failed else 0)
 
 
 PROGRAMS, INPUTS = (Path(argument).resolve() for argument in sys.argv[1:3])

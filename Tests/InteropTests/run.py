@@ -16,7 +16,9 @@ def main() -> int:
     parser.add_argument("--worker", help="the program of Tests/ClientWorker")
     parser.add_argument("--bootstrap", metavar="HOST:PORT", help="use this running Kafka instead")
     parser.add_argument("--short", action="store_true", help="less data, fewer clients a case")
-    parser.add_argument("--only", metavar="PATTERN", help="cases whose name contains this")
+    parser.add_argument(
+        "--only", metavar="PATTERN", action="append", help="cases whose name contains one of these"
+    )
     parser.add_argument("--list", action="store_true", help="name the cases and stop")
     parser.add_argument("--keep", action="store_true", help="keep the brokers' files and logs")
     parser.add_argument("--verbose", action="store_true", help="tracebacks and the clients' logs")
@@ -25,14 +27,16 @@ def main() -> int:
     chosen = [
         c
         for c in cases.all_cases()
-        if (not options.only or options.only in c.name) and not (options.short and c.full_only)
+        if any(pattern in c.name for pattern in options.only or [""])
+        and not (options.short and c.full_only)
     ]
     if options.list:
         print(*(c.name for c in chosen), sep="\n")
         return 0
-    if not chosen:
-        print(f"no case has {options.only!r} in its name; --list shows them", file=sys.stderr)
-        return 2
+    for pattern in options.only or []:
+        if not any(pattern in c.name for c in chosen):
+            print(f"no case has {pattern!r} in its name; --list shows them", file=sys.stderr)
+            return 2
     if not options.brokerd and not options.bootstrap:
         parser.error("give --brokerd or --bootstrap")
 
