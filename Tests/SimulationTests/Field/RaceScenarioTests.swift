@@ -11,23 +11,28 @@ import Testing
 /// rare, or the next election repairs the damage.
 @Suite("Races that a scenario finds")
 struct RaceScenarioTests {
-    /// The active controller pauses some steps after a request was sent to it, for so long that it is replaced.
+    /// The active controller is cut off, and gets a request around the time at which it resigns.
     ///
-    /// - Parameter variant: chooses the number of steps, and which loop has the connection.
-    private func pauseDuringCreation(variant: UInt64, _ sabotage: Sabotage) throws {
+    /// - Parameter tick: in milliseconds, from shortly before the three seconds that it waits for fetches.
+    private func createWhileCutOff(tick: UInt64, _ sabotage: Sabotage) throws {
         let field = try ControllerField(sabotage: sabotage, isInterleaved: true)
         let (scene, active) = (field.scene, try field.activeController())
-        if variant % 2 == 1 { try field.caller(active).hangUp() }
-        _ = try field.caller(active).call(ApiVersionsRequest(), version: 0)
+        // The followers fetch this just before the cut.
+        _ = try field.caller(active).call(CreateTopicsRequest("first", partitions: 1), version: 5)
+        for other in field.others(than: active) {
+            scene.fabric.close(from: field.node(active).host, to: field.node(other).host)
+            scene.fabric.close(from: field.node(other).host, to: field.node(active).host)
+        }
+        try scene.pass(milliseconds: 2960 + Int64(tick))
+        let request = CreateTopicsRequest("t", partitions: 1)
         let code = Mutex<Int16?>(nil)
-        field.caller(active).send(CreateTopicsRequest("t", partitions: 1), version: 5) { response in
+        field.caller(active).send(request, version: 5) { response in
             code.withLock { $0 = response?.topics.first?.errorCode ?? -1 }
         }
-        let end = scene.agenda.stepCount + Int(variant / 2)
-        try scene.within(10_000, "the steps pass") { scene.agenda.stepCount >= end }
-        field.node(active).pause(milliseconds: 8000)
+        try scene.pass(milliseconds: 5000)
+        scene.fabric.openAll()
         try scene.within(30_000, "the request ends") { code.withLock { $0 != nil } }
-        guard code.withLock({ $0 }) == 0 else { return }
+        try #require(code.withLock { $0 } == 0)
         try scene.within(30_000, "the topic that was acknowledged exists") {
             scene.nodes.allSatisfy { $0.image?.topic(named: "t") != nil }
         }
@@ -72,9 +77,10 @@ struct RaceScenarioTests {
         throw Violation("node \(leader) is not elected")
     }
 
-    @Test("a controller that pauses at any step of a request acknowledges only what is committed")
-    func pausedController() throws {
-        for variant in 0..<60 as Range<UInt64> { try pauseDuringCreation(variant: variant, .none) }
+    @Test(
+        "a controller that resigns at any moment of a request acknowledges only what is committed")
+    func resigningController() throws {
+        for tick in 0..<48 as Range<UInt64> { try createWhileCutOff(tick: tick, .none) }
     }
 
     @Test("followers fetch every partition of a new leader")
@@ -92,8 +98,8 @@ struct RaceScenarioTests {
             )
         } else {
             searchSeeds(
-                for: race, from: 0, limit: 60, symptoms: ["that was acknowledged exists"],
-                run: pauseDuringCreation)
+                for: race, from: 0, limit: 48, symptoms: ["that was acknowledged exists"],
+                run: createWhileCutOff)
         }
     }
 }
