@@ -137,7 +137,12 @@ let package = Package(
         tests(
             "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
             exclude: ["Golden"]),
-        tests("LogCoreTests", ["LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
+        .target(
+            name: "ApusLogShapes", dependencies: ["LogCore", "ApusRecordFormat", "ApusPrimitives"],
+            path: "Tests/LogShapes", swiftSettings: settings),
+        tests(
+            "LogCoreTests",
+            ["ApusLogShapes", "LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
         tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),

@@ -1,0 +1,64 @@
+import ApusLogShapes
+import ApusPrimitives
+import Glibc
+import LogCore
+
+/// The seeds of a generated test: the first `count`, or as many as `APUS_SHAPE_SEEDS` says.
+func shapeSeeds(_ count: UInt64) -> Range<UInt64> {
+    let wanted = unsafe getenv("APUS_SHAPE_SEEDS").map { unsafe String(cString: $0) }
+    return 0..<(wanted.flatMap { UInt64($0) } ?? count)
+}
+
+/// A store on a `FillingDisk`, with a clock that the test moves and no housekeeping of its own.
+struct StoreRig {
+    static let path = "/store"
+    static let backupPath = FillingDisk.elsewhere + "/backup"
+
+    let clock: ManualClock
+    let disk: FillingDisk
+
+    init() {
+        clock = ManualClock()
+        disk = FillingDisk(clock: clock)
+    }
+
+    private init(_ disk: FillingDisk, like other: StoreRig) {
+        self.disk = disk
+        clock = other.clock
+    }
+
+    var world: World {
+        World(
+            clock: clock, random: PosixRandom(), files: disk, background: BackgroundThreads(),
+            log: MessageLog(handler: nil))
+    }
+
+    func open(_ path: String = path) throws -> LogStore {
+        var options = LogStore.Options()
+        options.housekeepingInterval = nil
+        return try LogStore.open(path, options: options, world: world)
+    }
+
+    func openReadOnly() throws -> ReadOnlyStore { try ReadOnlyStore.open(Self.path, files: disk) }
+
+    /// The files as a kill would leave them now, on a disk with room.
+    func killed() throws -> StoreRig { StoreRig(try disk.copy(of: Self.path), like: self) }
+}
+
+extension Topic {
+    /// Changes some settings.
+    func update(changing change: (inout TopicSettings) -> Void) throws {
+        var changed = settings
+        change(&changed)
+        try update(changed)
+    }
+}
+
+extension AsyncSequence {
+    /// The first elements, `limit` at most.
+    func gather(_ limit: Int = .max) async throws -> [Element] {
+        var elements: [Element] = []
+        for try await element in prefix(limit) { elements.append(element) }
+        return elements
+    }
+}
