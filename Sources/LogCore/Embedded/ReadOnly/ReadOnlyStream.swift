@@ -52,6 +52,7 @@ public struct ReadOnlyStream: AsyncSequence, Sendable {
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws -> LogRecord? {
+            if Task.isCancelled { chunk = [] }
             while chunk.isEmpty, let before = puller.take() {
                 let store = before.source.store
                 do {

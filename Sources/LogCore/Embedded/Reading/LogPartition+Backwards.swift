@@ -95,6 +95,7 @@ public struct ReverseRecordStream: AsyncSequence, Sendable {
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws -> LogRecord? {
+            if Task.isCancelled { chunk = [] }
             if chunk.isEmpty, let before = puller.take() {
                 try Task.checkCancellation()
                 (chunk, puller) = try await disk.run {

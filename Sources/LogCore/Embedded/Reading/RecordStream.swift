@@ -54,10 +54,11 @@ public struct RecordStream: AsyncSequence, Sendable {
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws -> LogRecord? {
-            if index == chunk.count {
+            // A cancelled task gets no more of the chunk: the next pull ends the sequence.
+            if index == chunk.count || Task.isCancelled {
+                (chunk, index) = ([], 0)
                 guard let more = try await chunks.next(isolation: actor) else { return nil }
                 chunk = more
-                index = 0
             }
             index += 1
             positions?.note(chunk[index - 1])
