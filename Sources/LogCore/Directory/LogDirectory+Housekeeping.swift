@@ -20,13 +20,23 @@ extension LogDirectory {
     package func housekeeping(
         now: Timestamp, expiresByAge: (TopicPartition) -> Bool = { _ in true }
     ) -> [TopicPartition] {
+        housekeeping(now: now, expiresByAge: expiresByAge, willDelete: nil)
+    }
+
+    /// - Parameter willDelete: is told the offset below which retention is about to delete a log's
+    ///   records. It is called with no lock held.
+    func housekeeping(
+        now: Timestamp, expiresByAge: (TopicPartition) -> Bool,
+        willDelete: ((Log, Offset) -> Void)?
+    ) -> [TopicPartition] {
         let logs = logs
         var due: [Log] = []
         var trimmed: [TopicPartition] = []
         for log in logs {
             attempt(log) { () throws(LogError) in
                 let outcome = try log.runHousekeeping(
-                    now: now, expiresByAge: expiresByAge(log.topicPartition))
+                    now: now, expiresByAge: expiresByAge(log.topicPartition), willDelete: willDelete
+                )
                 if outcome.isFlushDue { due.append(log) }
                 if outcome.isTrimmed { trimmed.append(log.topicPartition) }
             }

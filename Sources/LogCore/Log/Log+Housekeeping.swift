@@ -24,6 +24,23 @@ extension Log {
         }
     }
 
+    /// Where the log would start after `applyRetention`; nil if the start would not move. Blocks.
+    private func startAfterRetention(now: Timestamp, byAge: Bool) throws(LogError) -> Offset? {
+        try restructure { () throws(LogError) in
+            if byAge, let oldest = configuration.oldestKept(at: now) {
+                try checkTimes(olderThan: oldest, from: .zero)
+            }
+            return try withContents { (contents, configuration) throws(LogError) -> Offset? in
+                let doomed = try contents.countDoomed(
+                    now: now, byAge: byAge,
+                    highWatermark: contents.highWatermark ?? contents.endOffset, configuration)
+                if doomed == 0 { return nil }
+                let start = contents.end(ofSegment: doomed - 1)
+                return start > contents.startOffset ? start : nil
+            }
+        }
+    }
+
     /// Deletes segments that lie below the log's start, oldest first.
     private func deleteOldest(_ count: Int) throws(LogError) {
         let (directory, delay) = try withContents { (contents, configuration) throws(LogError) in
@@ -57,11 +74,16 @@ extension Log {
     /// A log that nobody has opened since a clean stop is opened for this once, and again when
     /// retention may have something to do; in between it costs nothing. One that nobody has claimed
     /// is left alone.
+    ///
+    /// - Parameter willDelete: see `LogDirectory.housekeeping`.
     func runHousekeeping(
-        now: Timestamp, expiresByAge: Bool
+        now: Timestamp, expiresByAge: Bool, willDelete: ((Log, Offset) -> Void)? = nil
     ) throws(LogError) -> (isTrimmed: Bool, isFlushDue: Bool) {
         if !isClaimed || isQuiet(at: now) { return (false, false) }
         let wasOpen = isOpen
+        if let willDelete, let start = try startAfterRetention(now: now, byAge: expiresByAge) {
+            willDelete(self, start)
+        }
         let deleted = try applyRetention(now: now, byAge: expiresByAge)
         // A truncation must not find a segment that was made meanwhile.
         let isFlushDue = try restructure { () throws(LogError) in

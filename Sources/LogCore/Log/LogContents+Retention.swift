@@ -1,10 +1,27 @@
 internal import ApusPrimitives
 
 extension LogContents {
-    /// Moves the log's start past the segments that retention no longer keeps: those wholly below
-    /// the start, and with `cleanup.policy=delete` those too old or too many. Nothing at or above
-    /// `highWatermark` goes. Returns how many segments can be deleted now.
+    /// Moves the log's start past the segments that retention no longer keeps. Returns how many
+    /// segments can be deleted now.
     mutating func retire(
+        now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
+    ) throws(LogError) -> Int {
+        let doomed = try countDoomed(
+            now: now, byAge: byAge, highWatermark: highWatermark, configuration)
+        if doomed == 0 { return 0 }
+        if doomed == segments.count { try roll(at: endOffset, now: now, configuration) }
+        let start = segments[doomed].baseOffset
+        context.world.log(
+            .info,
+            "log \(partition) starts at \(max(startOffset, start)) now: "
+                + "\(doomed) segments deleted")
+        try advanceStart(to: start)
+        return doomed
+    }
+
+    /// How many segments retention no longer keeps: those wholly below the start, and with
+    /// `cleanup.policy=delete` those too old or too many. Nothing at or above `highWatermark` goes.
+    mutating func countDoomed(
         now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         var doomed = 0
@@ -26,14 +43,6 @@ extension LogContents {
             excess -= size
             doomed += 1
         }
-        if doomed == 0 { return 0 }
-        if doomed == segments.count { try roll(at: endOffset, now: now, configuration) }
-        let start = segments[doomed].baseOffset
-        context.world.log(
-            .info,
-            "log \(partition) starts at \(max(startOffset, start)) now: "
-                + "\(doomed) segments deleted")
-        try advanceStart(to: start)
         return doomed
     }
 

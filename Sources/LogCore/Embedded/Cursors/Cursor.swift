@@ -31,7 +31,8 @@ public struct Cursor: Sendable {
     /// The offset of the record wanted next; nil where nothing was committed yet.
     ///
     /// It may lie below the partition's start, when retention was faster: reading there throws
-    /// `offsetOutOfRange` rather than to pass over records in silence, and `reset` goes on.
+    /// `offsetOutOfRange` rather than to pass over records in silence, and `reset` goes on. A cursor
+    /// that has passed every deleted record moves up with the start.
     public func position(of partition: LogPartition) throws -> Int64? {
         try store.readyCursors(forCommit: false)
         return store.cursors.position(key(partition.core))
@@ -124,14 +125,19 @@ public struct Cursor: Sendable {
     private func commit(
         _ positions: [(LogPartition, Int64)], movingBack: Bool
     ) throws {
-        try store.readyCursors(forCommit: true)
+        try move(to: positions.map { ($0.core, $1) }, movingBack: movingBack)
+    }
+
+    /// Stores the positions in one step.
+    func move(to positions: [SyncTarget], movingBack: Bool) throws(LogStoreError) {
         var offsets: [CursorTable.Key: Int64] = [:]
         for (partition, offset) in positions {
-            try partition.core.check(offset)
-            offsets[key(partition.core)] = offset
+            try partition.check(offset)
+            offsets[key(partition)] = try partition.skippingDeletedGap(from: offset)
         }
+        try store.readyCursors(forCommit: true)
         // No position may be above records that a power cut can take away.
-        try PartitionCore.synchronize(positions.map { ($0.core, $1) })
+        try PartitionCore.synchronize(positions)
         try store.cursors.commit(offsets, movingBack: movingBack)
     }
 
@@ -141,10 +147,15 @@ public struct Cursor: Sendable {
             partition: partition.index)
     }
 
-    /// As the public form, for the reader.
-    func position(of partition: PartitionCore) throws(LogStoreError) -> Int64? {
+    /// Where reading goes on; nil where nothing was committed yet.
+    func resumeOffset(in partition: PartitionCore) throws(LogStoreError) -> Int64? {
         try store.readyCursors(forCommit: false)
-        return store.cursors.position(key(partition))
+        guard let position = store.cursors.position(key(partition)) else { return nil }
+        // A broker or an earlier release has deleted the marker without moving the cursor.
+        guard try position == partition.startOffset - 1,
+            try store.cursors.hasMarker(at: position, in: partition)
+        else { return position }
+        return position + 1
     }
 }
 

@@ -9,6 +9,7 @@ internal import Synchronization
 ///
 /// Transactions move cursors, too, and their decisions are kept here: `StoreTransactions` says how. A
 /// record without a cursor's name says where the records of the last transaction in a partition end.
+/// One for partition -1 says that the cursor has begun in the topic (`Cursor.begin`).
 ///
 /// Bound: `limit` positions; beyond it a commit is refused.
 final class CursorTable: Sendable {
@@ -135,6 +136,35 @@ final class CursorTable: Sendable {
         if let target { try PartitionCore.synchronize([target]) }
     }
 
+    /// Moves the cursors that rest in `gap` to its end; on disk when this returns.
+    func advance(over gap: Range<Int64>, in partition: PartitionCore) throws(LogStoreError) {
+        let place = Key(endIn: partition)
+        func resting(_ state: State) -> [Key: Int64] {
+            state.positions.filter { key, offset in
+                gap.contains(offset) && !key.isEnd && key.partition == place.partition
+                    && key.topicID == place.topicID && key.topic == place.topic
+            }
+        }
+        if gap.isEmpty || state.withLock({ resting($0).isEmpty }) { return }
+        try partition.synchronize(upTo: gap.upperBound)
+        let target = try change { (state) throws(LogStoreError) in
+            try Self.append(resting(state).mapValues { _ in .some(gap.upperBound) }, &state)
+        }
+        if let target { try PartitionCore.synchronize([target]) }
+    }
+
+    /// Whether the log still says that a transaction's marker was at `offset`. Reads all of the log.
+    func hasMarker(at offset: Int64, in partition: PartitionCore) throws(LogStoreError) -> Bool {
+        guard let log = state.withLock({ $0.log }) else { return false }
+        let place = Key(endIn: partition)
+        var isFound = false
+        try Self.forEachChange(in: log, from: .earliest) { key, end, _ in
+            if end == offset, key == place { isFound = true }
+            return 0
+        }
+        return isFound
+    }
+
     /// Drops the positions that `isDropped` names; on disk when this returns.
     func drop(where isDropped: (Key) -> Bool) throws(LogStoreError) {
         let target = try change { (state) throws(LogStoreError) in
@@ -245,6 +275,12 @@ extension CursorTable.Key {
         self.init(
             cursor: "", topic: partition.topic, topicID: partition.log.topicID,
             partition: partition.index)
+    }
+
+    /// The note that a cursor has begun in all partitions that the topic had then. It names no partition.
+    init(startOf cursor: String, inTopicOf partition: PartitionCore) {
+        self.init(
+            cursor: cursor, topic: partition.topic, topicID: partition.log.topicID, partition: -1)
     }
 
     /// Whether it is of a partition, and not of a cursor.

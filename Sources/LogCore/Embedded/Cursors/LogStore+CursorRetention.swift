@@ -1,9 +1,25 @@
 internal import ApusPrimitives
 
-/// Retention by `TopicSettings.deletesAfterCursors`.
+/// Where retention and cursors meet.
 extension LogStore {
-    /// Moves the start of each partition up to its slowest cursor. An error in the cursors' log or in
-    /// a partition is logged, and keeps the records.
+    /// Lets the readers and cursors go on that have passed every record below `newStart`. Call it before
+    /// those records are deleted. An error is logged, because it must not hold retention up.
+    func prepareReaders(of partition: PartitionCore, forStart newStart: Int64) {
+        do throws(LogStoreError) {
+            let gap = try partition.noteGap(before: newStart)
+            if gap.isEmpty { return }
+            try readyCursors(forCommit: false)
+            try cursors.advance(over: gap, in: partition)
+        } catch {
+            if partition.ending != nil { return }
+            world.log(
+                .warn,
+                "cursors stay below the new start of log \(partition.log.topicPartition): \(error)")
+        }
+    }
+
+    /// Moves the start of each partition up to its slowest cursor (`deletesAfterCursors`). An error in
+    /// the cursors' log or in a partition is logged, and keeps the records.
     func deletePassedRecords() throws(LogStoreError) {
         let topics = try withState { Array($0.topics.values) }
             .filter { !$0.settings.deletesAfterCursors.isEmpty }
@@ -12,12 +28,16 @@ extension LogStore {
             try readyCursors(forCommit: false)
             // A position that a power cut could take back must not delete anything.
             let durable = Self.byTopic(try cursors.durablePositions())
+            // Without the lock, because it reads. No cursor is below these offsets, but other readers may be.
+            for (partition, offset) in slowestPositions(in: topics, durable, durable) {
+                _ = try? partition.noteGap(before: offset)
+            }
             // With the lock, so that a cursor that has just been moved back keeps its records.
             cursors.withPositions { positions in
-                let current = Self.byTopic(positions)
-                for topic in topics {
-                    deletePassedRecords(
-                        of: topic, durable[topic.name] ?? [:], current[topic.name] ?? [:])
+                for (partition, offset) in slowestPositions(
+                    in: topics, durable, Self.byTopic(positions))
+                {
+                    deleteRecords(of: partition, before: offset)
                 }
             }
         } catch {
@@ -36,27 +56,38 @@ extension LogStore {
         return topics
     }
 
-    private func deletePassedRecords(
-        of topic: TopicCore, _ durable: Positions, _ current: Positions
-    ) {
-        let named = topic.settings.deletesAfterCursors
-        if named.isEmpty { return }
-        // Cursor names are ASCII.
-        let names = named.union(current.keys.lazy.filter { $0.topicID == topic.id }.map(\.cursor))
-        for partition in topic.present {
-            var slowest = Int64.max
-            for name in names {
-                let key = Cursor(name: name, store: self).key(partition)
-                slowest = min(slowest, durable[key] ?? 0, current[key] ?? 0)
-                if slowest == 0 { break }
+    /// The position of the slowest cursor, for each partition in which that is above zero.
+    private func slowestPositions(
+        in topics: [TopicCore], _ durable: [ExactString: Positions],
+        _ current: [ExactString: Positions]
+    ) -> [SyncTarget] {
+        var found: [SyncTarget] = []
+        for topic in topics {
+            let named = topic.settings.deletesAfterCursors
+            if named.isEmpty { continue }
+            let (durable, current) = (durable[topic.name] ?? [:], current[topic.name] ?? [:])
+            // Cursor names are ASCII.
+            let names = named.union(
+                current.keys.lazy.filter { $0.topicID == topic.id }.map(\.cursor))
+            for partition in topic.present {
+                var slowest = Int64.max
+                for name in names {
+                    let key = Cursor(name: name, store: self).key(partition)
+                    slowest = min(slowest, durable[key] ?? 0, current[key] ?? 0)
+                    if slowest == 0 { break }
+                }
+                if slowest != 0 { found.append((partition, slowest)) }
             }
-            if slowest == 0 { continue }
-            do throws(LogStoreError) {
-                try partition.deleteRecords(before: slowest)
-            } catch {
-                if partition.ending != nil { continue }
-                world.log(.warn, "retention of log \(partition.log.topicPartition): \(error)")
-            }
+        }
+        return found
+    }
+
+    private func deleteRecords(of partition: PartitionCore, before offset: Int64) {
+        do throws(LogStoreError) {
+            try partition.deleteRecords(before: offset)
+        } catch {
+            if partition.ending != nil { return }
+            world.log(.warn, "retention of log \(partition.log.topicPartition): \(error)")
         }
     }
 }

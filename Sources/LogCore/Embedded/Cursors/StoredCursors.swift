@@ -77,7 +77,7 @@ package struct StoredCursors: Sendable {
     {
         var positions: [CursorTable.Key: Position] = [:]
         try CursorTable.forEachChange(in: log, from: .offset(start)) { key, offset, time in
-            guard !key.isEnd, let index = Int32(exactly: key.partition) else {
+            guard !key.isEnd, let index = Int32(exactly: key.partition), index >= 0 else {
                 return positions.count
             }
             let partition = TopicPartition(topic: key.topic, partition: PartitionIndex(index))

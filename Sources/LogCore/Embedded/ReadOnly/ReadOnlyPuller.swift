@@ -74,11 +74,21 @@ struct ReadOnlyPuller: Sendable {
                 if !records.isEmpty { place.isAtEarliest = false }
                 return records
             } catch LogStoreError.offsetOutOfRange(let wanted, let start, _)
-                where place.isAtEarliest && wanted < start
+                where wanted < start
+                && (place.isAtEarliest || isMarker(wanted, before: start, in: place.walk.partition))
             {
                 place.walk = walk(place.walk.partition, from: Offset(start))
             }
         }
+    }
+
+    /// Whether `offset` is the last deleted one, and held the marker of the partition's last transaction.
+    /// A reader that rests there has lost nothing.
+    private func isMarker(_ offset: Int64, before start: Int64, in partition: PartitionOnDisk)
+        -> Bool
+    {
+        offset > 0 && offset == start - 1
+            && (try? source.store.decisions.ends(of: [partition])) == [Offset(offset)]
     }
 
     private func walk(_ partition: PartitionOnDisk, from offset: Offset) -> CommittedWalk {
@@ -142,6 +152,7 @@ struct ReadOnlyPuller: Sendable {
             case .earliest: return start
             case .latest: return try end ?? source.store.stableEnds(of: [partition])[0]
             case .offset(let offset):
+                if isMarker(offset, before: start.rawValue, in: partition) { return start }
                 guard Offset(offset) >= start, try Offset(offset) <= partition.endOffset() else {
                     throw try partition.outOfRange(Offset(offset))
                 }

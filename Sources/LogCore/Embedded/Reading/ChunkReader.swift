@@ -38,13 +38,18 @@ extension PartitionCore {
         {
             let before = chunk.next
             let wanted = min(step, max(bytesLeft, 1))
-            let found = try calling { () throws(LogError) in
-                isCommitted
+            let found: CommittedSlice
+            do throws(LogError) {
+                found =
+                    isCommitted
                     ? try log.readCommitted(
                         from: Offset(before), maxBytes: wanted, withTrust: false)
                     : CommittedSlice(
                         slice: try log.read(
                             from: Offset(before), maxBytes: wanted, withTrust: false), aborted: [])
+            } catch {
+                chunk.next = try resumeOffset(after: translate(error), at: before)
+                continue
             }
             guard let region = found.slice.region else { break }
             bytesLeft -= region.count
@@ -93,7 +98,8 @@ extension PartitionCore {
         _ maxRecords: Int, _ room: inout Int, into chunk: inout Chunk
     ) throws(LogStoreError) {
         var batches = RecordBatches(bytes)
-        while chunk.records.count < maxRecords, room > 0 {
+        // A batch may use up the room and give nothing, if compaction has removed its last records.
+        while chunk.records.isEmpty || (chunk.records.count < maxRecords && room > 0) {
             let position = batches.position
             do throws(BatchError) {
                 guard let batch = try batches.next() else { return }

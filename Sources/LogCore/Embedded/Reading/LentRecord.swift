@@ -53,9 +53,12 @@ extension PartitionCore {
     ) throws -> Int64 {
         if let ending { throw ending }
         let (before, end, room) = (offsets.lowerBound, offsets.upperBound, buffer.capacity)
-        let found = try calling { () throws(LogError) in
-            try log.readCommitted(
+        let found: CommittedSlice
+        do throws(LogError) {
+            found = try log.readCommitted(
                 from: Offset(before), upTo: Offset(end), maxBytes: room, withTrust: false)
+        } catch {
+            return try resumeOffset(after: translate(error), at: before)
         }
         guard let region = found.slice.region else { return end }
         if region.count > room { buffer = ByteStorage(capacity: region.count) }

@@ -118,24 +118,16 @@ struct RecordPuller: Sendable {
             } while includeAddedPartitions()
             for index in places.indices { places[index].bound = ends[index] }
         }
-        for index in places.indices {
-            let partition = places[index].partition
-            if places[index].next == nil {
-                places[index].next = try Self.offset(of: start, in: partition)
+        switch start {
+        case .position(let position):
+            for index in places.indices where places[index].next == nil {
+                places[index].next = try places[index].partition.offset(of: position)
             }
+        case .cursor(let cursor, let position):
+            let offsets = try cursor.begin(in: partitions, at: position, isWholeTopic: topic != nil)
+            for index in places.indices { places[index].next = offsets[index] }
         }
         self.start = nil
-    }
-
-    private static func offset(
-        of start: Start, in partition: PartitionCore
-    ) throws(LogStoreError) -> Int64 {
-        switch start {
-        case .position(let position): return try partition.offset(of: position)
-        case .cursor(let cursor, let position):
-            if let offset = try cursor.position(of: partition) { return offset }
-            return try partition.offset(of: position)
-        }
     }
 
     var partitions: [PartitionCore] { places.map(\.partition) }

@@ -125,9 +125,18 @@ extension LogStore {
     func applyRetention() throws(LogStoreError) {
         try retention.withLock { (_) throws(LogStoreError) in
             try deletePassedRecords()
-            directory.housekeeping(now: world.clock.wall())
+            _ = directory.housekeeping(
+                now: world.clock.wall(), expiresByAge: { _ in true }, willDelete: willDelete)
             try checkpoint()
         }
+    }
+
+    private func willDelete(from log: Log, before start: Offset) {
+        let id = log.topicPartition
+        guard let topic = try? withState({ $0.topics[id.topic] }),
+            let partition = try? topic.partition(Int(id.partition.rawValue)), partition.log === log
+        else { return }
+        prepareReaders(of: partition, forStart: start.rawValue)
     }
 
     /// Writes recovery points and log starts to their files.

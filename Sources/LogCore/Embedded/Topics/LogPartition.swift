@@ -140,6 +140,7 @@ public struct LogPartition: Sendable {
     ///
     /// - Throws: `offsetOutOfRange` for an offset above the end.
     public func deleteRecords(before offset: Int64) throws {
+        if try offset <= core.endOffset { topic.store.prepareReaders(of: core, forStart: offset) }
         try core.deleteRecords(before: offset)
         try topic.store.checkpoint()
     }

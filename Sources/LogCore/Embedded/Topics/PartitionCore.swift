@@ -16,6 +16,8 @@ final class PartitionCore: Sendable {
     let newestOffsets = NewestOffsets()
     /// Held from the check of a key to the append that rests on it.
     let conditionalAppend = Mutex<Void>(())
+    /// Offsets without a record that end where the last deletion ended. See `noteGap`.
+    let deletedGap = Mutex<Range<Int64>>(0..<0)
     /// Of the store.
     let transactions: StoreTransactions
     /// Set when the topic is deleted or the store closed; calls then fail with it.

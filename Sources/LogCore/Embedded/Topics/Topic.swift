@@ -145,7 +145,8 @@ public struct Topic: Sendable {
     ///         try await billing.commit()
     ///     }
     ///
-    /// - Parameter position: where a cursor without a position begins.
+    /// - Parameter position: where a cursor without a position begins. `.latest` and `.time` are stored
+    ///   as its positions when the first record is asked for, so that a restart skips nothing.
     public func follow(
         _ cursor: Cursor, startingAt position: ReadPosition = .earliest
     ) -> CursorStream {

@@ -147,7 +147,8 @@ public struct Transaction: Sendable {
             let partition = try topic.partition(index).core
             moves.append(
                 PendingTransaction.CursorMove(
-                    key: cursor.key(partition), partition: partition, offset: offset))
+                    key: cursor.key(partition), partition: partition,
+                    offset: try partition.skippingDeletedGap(from: offset)))
         }
     }
 
