@@ -51,7 +51,8 @@ struct EmbeddedFaultTests {
         try old.append((0..<10).map { NewRecord("old", key: RecordBytes("\($0)")) })
         try store.cursor(named: "reader").reset(to: .latest, in: old)
         scene.faults.plan.withLock { $0.hasNoRoomForNames = true }
-        guard case .storageFull = storeError({ try store.deleteTopic("t") }) else {
+        guard case .incomplete(_, cause: .storageFull) = storeError({ try store.deleteTopic("t") })
+        else {
             Issue.record("there was room")
             return
         }
@@ -63,6 +64,18 @@ struct EmbeddedFaultTests {
         try new.append("new")
         try store.close()
         #expect(try open().topic("t").values == ["new"])
+    }
+
+    @Test("housekeeping finishes a deletion that a full disk has interrupted")
+    func deletionFinishedLater() throws {
+        let store = try open()
+        try store.createTopic("t").append("old")
+        scene.faults.plan.withLock { $0.hasNoRoomForNames = true }
+        #expect(storeError { try store.deleteTopic("t") } != nil)
+        scene.faults.plan.withLock { $0.hasNoRoomForNames = false }
+        #expect(try PosixFileSystem().list(scene.path).contains("t-0"))
+        try store.runHousekeeping()
+        #expect(try !PosixFileSystem().list(scene.path).contains("t-0"))
     }
 
     @Test("a sync that fails takes the store offline, and it says since when")

@@ -16,6 +16,8 @@ struct StoreRig {
 
     let clock: ManualClock
     let disk: FillingDisk
+    /// Zero for a store without a reserve, or one that has used it up.
+    var reserveBytes = 32 << 10
 
     init() {
         clock = ManualClock()
@@ -25,6 +27,7 @@ struct StoreRig {
     private init(_ disk: FillingDisk, like other: StoreRig) {
         self.disk = disk
         clock = other.clock
+        reserveBytes = other.reserveBytes
     }
 
     var world: World {
@@ -36,7 +39,7 @@ struct StoreRig {
     func open(_ path: String = path) throws -> LogStore {
         var options = LogStore.Options()
         options.housekeepingInterval = nil
-        return try LogStore.open(path, options: options, world: world)
+        return try LogStore.open(path, options: options, world: world, reserveBytes: reserveBytes)
     }
 
     func openReadOnly() throws -> ReadOnlyStore { try ReadOnlyStore.open(Self.path, files: disk) }

@@ -30,6 +30,14 @@ final class DeferredRemovals: Sendable {
 
     var count: Int { entries.withLock { $0.count } }
 
+    /// Removes everything without waiting, to make room on a full disk. Returns whether there was anything.
+    @discardableResult
+    func runAll(world: World) -> Bool {
+        if count == 0 { return false }
+        run(now: MonotonicTime(nanoseconds: .max), world: world)
+        return true
+    }
+
     /// Removes what is due. What cannot be removed is said and left to the next start.
     func run(now: MonotonicTime, world: World) {
         let due = entries.withLock { entries in

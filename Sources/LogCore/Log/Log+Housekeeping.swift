@@ -43,8 +43,12 @@ extension Log {
 
     /// Deletes segments that lie below the log's start, oldest first.
     private func deleteOldest(_ count: Int) throws(LogError) {
-        let (directory, delay) = try withContents { (contents, configuration) throws(LogError) in
-            (contents.directory, configuration.fileDeleteDelayMilliseconds)
+        let (directory, delay, owesSnapshot) = try withContents {
+            (contents, configuration) throws(LogError) in
+            (
+                contents.directory, configuration.fileDeleteDelayMilliseconds,
+                contents.owedSnapshot != nil
+            )
         }
         let due = context.world.clock.monotonic().adding(milliseconds: delay)
         // A segment made for the log to go on in is on disk before the others go.
@@ -60,12 +64,20 @@ extension Log {
             // would leave a hole between the segments.
             try context.synchronizeNames(in: directory)
         }
-        let snapshots = try withContents { (contents, _) throws(LogError) in
-            contents.finishDeletion()
-        }
-        try context.committing { () throws(FileError) in
-            try context.files.removeIfPresent(snapshots)
-        }
+        try removeSnapshots { $0.finishDeletion() }
+        guard owesSnapshot else { return }
+        // The older snapshots must be gone for good before the empty one may go.
+        try context.synchronizeNames(in: directory)
+        context.removals.runAll(world: context.world)
+        try removeSnapshots { (contents) throws(LogError) in try contents.writeOwedSnapshot() }
+    }
+
+    /// Removes the files of the snapshots that `forget` returns.
+    private func removeSnapshots(
+        _ forget: (inout LogContents) throws(LogError) -> [String]
+    ) throws(LogError) {
+        let paths = try withContents { (contents, _) throws(LogError) in try forget(&contents) }
+        try context.committing { () throws(FileError) in try context.files.removeIfPresent(paths) }
     }
 
     /// Retention, rolling by age, forgetting of silent producers. Returns whether segments were

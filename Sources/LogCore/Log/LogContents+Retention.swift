@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 extension LogContents {
     /// Moves the log's start past the segments that retention no longer keeps. Returns how many
@@ -6,10 +7,10 @@ extension LogContents {
     mutating func retire(
         now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
-        let doomed = try countDoomed(
+        var doomed = try countDoomed(
             now: now, byAge: byAge, highWatermark: highWatermark, configuration)
+        if doomed == segments.count, try !rollForDeletion(now: now, configuration) { doomed -= 1 }
         if doomed == 0 { return 0 }
-        if doomed == segments.count { try roll(at: endOffset, now: now, configuration) }
         let start = segments[doomed].baseOffset
         context.world.log(
             .info,
@@ -17,6 +18,30 @@ extension LogContents {
                 + "\(doomed) segments deleted")
         try advanceStart(to: start)
         return doomed
+    }
+
+    /// Begins a segment so that all others can be deleted. Returns false if the disk has no room even for
+    /// an empty file.
+    ///
+    /// On a full disk it leaves out what takes space. The old segment needs no more index entries, and
+    /// the producers' snapshot stays an empty file until `writeOwedSnapshot`.
+    private mutating func rollForDeletion(
+        now: Timestamp, _ configuration: LogConfiguration
+    ) throws(LogError) -> Bool {
+        let isRolled = try succeedsIfRoom { () throws(LogError) in
+            try roll(at: endOffset, now: now, configuration)
+        }
+        if isRolled { return true }
+        let isBegun = try succeedsIfRoom { () throws(LogError) in
+            try beginSegment(at: endOffset, now: now, configuration)
+        }
+        guard isBegun, endOffset > producers.snapshotOffset else { return isBegun }
+        owedSnapshot = endOffset
+        // Without this file, recovery would take an older snapshot for the newest one.
+        try context.writingIfRoom("producers of log \(partition)") { () throws(FileError) in
+            _ = try files.open(path(LogFileName.name(endOffset, .snapshot)), .replace)
+        }
+        return true
     }
 
     /// How many segments retention no longer keeps: those wholly below the start, and with
@@ -34,8 +59,11 @@ extension LogContents {
             // An empty active segment is where the log goes on.
             if isLast, size == 0 { break }
             // A follower's active segment never expires, so it goes once the start has passed it.
-            var isDoomed = (!isLast || !byAge) && end(ofSegment: doomed) <= startOffset
+            let isBelowStart = end(ofSegment: doomed) <= startOffset
+            var isDoomed = (!isLast || !byAge) && isBelowStart
             if configuration.cleanup.contains(.delete) {
+                // On a full disk no append can close the active segment.
+                isDoomed = isDoomed || (isBelowStart && context.isFull.load(ordering: .relaxed))
                 isDoomed = isDoomed || (bySize && excess >= size)
                 if !isDoomed, byAge { isDoomed = try isExpired(doomed, now: now, configuration) }
             }
@@ -115,6 +143,18 @@ extension LogContents {
         // a segment that came back would count as flushed.
         recoveryPoint = max(recoveryPoint, first)
         return forgetSnapshots { $0 < first }
+    }
+
+    /// Writes the snapshot that `rollForDeletion` has left empty. If the log has grown meanwhile, it
+    /// returns the file's path for removal. A crash before the next snapshot then forgets the producers
+    /// whose batches were all deleted.
+    mutating func writeOwedSnapshot() throws(LogError) -> [String] {
+        guard let offset = owedSnapshot.take() else { return [] }
+        guard offset == endOffset else { return [path(LogFileName.name(offset, .snapshot))] }
+        try context.writingIfRoom("producers of log \(partition)") { () throws(FileError) in
+            try takeSnapshot()
+        }
+        return []
     }
 
     /// Moves the log's start up; what lies below can no longer be read, and its segments go with

@@ -61,7 +61,7 @@ extension LogContents {
     }
 
     /// Leaves a segment that this process has had for longer than `segment.ms`, without waiting for
-    /// an append.
+    /// an append. On a full disk that waits for a later call.
     mutating func rollIfAged(now: Timestamp, _ configuration: LogConfiguration) throws(LogError) {
         let active = activeIndex
         guard segments[active].size > 0 else { return }
@@ -69,7 +69,9 @@ extension LogContents {
         let (age, overflow) = now.rawValue.subtractingReportingOverflow(
             segments[active].created.rawValue)
         if !overflow, age > configuration.largestSegmentAge - segments[active].jitter {
-            try roll(at: endOffset, now: now, configuration)
+            try succeedsIfRoom { () throws(LogError) in
+                try roll(at: endOffset, now: now, configuration)
+            }
         }
     }
 
@@ -89,11 +91,20 @@ extension LogContents {
             try segments[active].appendTimeEntry(files)
             try segments[active].writeIndexes(files)
             if base > producers.snapshotOffset { try writeSnapshot(at: base) }
-            let next = try Segment(
+        }
+        try beginSegment(at: base, now: now, configuration)
+    }
+
+    /// The last step of a roll, which creates an empty file and writes nothing.
+    mutating func beginSegment(
+        at base: Offset, now: Timestamp, _ configuration: LogConfiguration
+    ) throws(LogError) {
+        let next = try context.writing { () throws(FileError) in
+            try Segment(
                 creatingAt: base, directory: directory, created: now,
                 jitter: Self.jitter(configuration, context.world), files: files)
-            segments.append(next)
         }
+        segments.append(next)
         hasUnsyncedNames = true
     }
 
@@ -114,7 +125,13 @@ extension LogContents {
     mutating func writeSnapshot(at offset: Offset) throws(FileError) {
         let path = path(LogFileName.name(offset, .snapshot))
         let file = try files.open(path, .replace)
-        try file.write(ProducerSnapshot.encode(producers.sorted), at: 0)
+        do throws(FileError) {
+            try file.write(ProducerSnapshot.encode(producers.sorted), at: 0)
+        } catch {
+            // Nothing else would remove the part that was written.
+            if error.isNoSpace, !snapshots.contains(offset) { try? files.remove(path) }
+            throw error
+        }
         producers.snapshotOffset = offset
         producers.hasShrunk = false
         if snapshots.last != offset { snapshots.append(offset) }

@@ -30,6 +30,8 @@ struct LogContents: Sendable {
     var snapshots: [Offset] = []
     /// Snapshots written since the last flush.
     var unsyncedSnapshots: [Offset] = []
+    /// Retention has begun a segment here on a full disk, and its snapshot is still empty.
+    var owedSnapshot: Offset?
     /// Files were made or renamed since the directory was last synced.
     var hasUnsyncedNames = false
     /// Records appended since the last flush.

@@ -95,3 +95,15 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         }
     }
 }
+
+/// Runs `body`. Returns false if it fails because the disk is full.
+@discardableResult
+func succeedsIfRoom(_ body: () throws(LogError) -> Void) throws(LogError) -> Bool {
+    do throws(LogError) {
+        try body()
+        return true
+    } catch {
+        guard case .io(let cause) = error, cause.isNoSpace else { throw error }
+        return false
+    }
+}

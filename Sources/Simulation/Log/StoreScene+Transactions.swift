@@ -29,6 +29,8 @@ extension StoreScene {
                 return true
             } catch LogStoreError.storageFull where mayBeRefused {
                 return false
+            } catch LogStoreError.incomplete where mayBeRefused {
+                return false
             }
         }
         guard isCommitted else { return }

@@ -58,7 +58,9 @@ extension StoreRound {
     func transactOnFullDisk() throws {
         note("the disk is nearly full")
         disk.faults.capacity = disk.usedBytes + random.below(1500)
-        do { try transact() } catch LogStoreError.storageFull { pending = [] }
+        do { try transact() } catch LogStoreError.storageFull, LogStoreError.incomplete {
+            pending = []
+        }
         disk.faults.capacity = nil
         // The next write brings the markers that had no room.
         try opened().cursor(named: Self.cursor).reset(to: .latest, in: opened().topic("table"))

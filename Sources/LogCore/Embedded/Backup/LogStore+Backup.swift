@@ -125,7 +125,7 @@ extension LogStore {
             manifest: BackupManifest(state: .complete, store: id, run: .random(world.random)))
         let snapshot = try takeSnapshot()
         do {
-            try snapshot.synchronize()
+            try reserve.spend(.all) { () throws(LogStoreError) in try snapshot.synchronize() }
             try writer.write(snapshot)
             // The files may have been those of a new topic with the same name.
             if let ending = snapshot.ending { throw ending }

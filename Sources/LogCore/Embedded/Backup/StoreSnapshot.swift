@@ -37,6 +37,10 @@ struct StoreSnapshot: Sendable {
             cores += topic.present
         }
         catalog = state.catalog
+        // Writes the markers that a full disk has left owing.
+        try store.reserve.spend(.all) { () throws(LogStoreError) in
+            try store.transactions.between { () throws(LogStoreError) in }
+        }
         partitions = try store.transactions.between { () throws(LogStoreError) in
             // With all ends held, no append is in the snapshot without those that returned before it.
             for core in cores { core.log.isEndHeld.store(true, ordering: .sequentiallyConsistent) }

@@ -65,7 +65,8 @@ public struct Cursor: Sendable {
     /// A cursor only moves forward here: a commit below its position changes nothing.
     ///
     /// - Throws: `tooManyCursors`, `storageFull`, `offline`; `offsetOutOfRange` or
-    ///   `partitionOutOfRange`, when the topic does not have such a record.
+    ///   `partitionOutOfRange`, when the topic does not have such a record; `incomplete` if the cursor
+    ///   has moved, and that is not on disk yet.
     public func commit(after records: [LogRecord], in topic: Topic) throws {
         try commit(Self.offsets(after: records), in: topic)
     }
@@ -197,7 +198,9 @@ extension LogStore {
             (state.topics[name], Set(state.topics.values.map(\.id)))
         }
         if topic == nil, forCommit {
-            topic = try create(name, partitions: 1, CursorTable.settings)
+            topic = try reserve.spend(.half) { () throws(LogStoreError) in
+                try create(name, partitions: 1, CursorTable.settings)
+            }
         }
         try cursors.load(topic?.partition(0), live: live)
     }

@@ -57,7 +57,9 @@ final class CursorTable: Sendable {
             if state.isLoaded { return }
             if let log { state.positions = try Self.positions(in: log) }
             let stale = state.positions.keys.filter { !live.contains($0.topicID) }
-            _ = try Self.drop(stale, &state)
+            // They are never used, so a log that takes no write must not keep the others from being read.
+            _ = try? Self.drop(stale, &state)
+            for key in stale { state.positions[key] = nil }
             state.isLoaded = true
         }
     }
@@ -133,7 +135,7 @@ final class CursorTable: Sendable {
             return try Self.append(moved.mapValues { .some($0) }, &state)
         }
         // Also when nothing moved: whoever moved it may still be waiting for the disk.
-        if let target { try PartitionCore.synchronize([target]) }
+        try Self.synchronize(target)
     }
 
     /// Moves the cursors that rest in `gap` to its end; on disk when this returns.
@@ -150,7 +152,7 @@ final class CursorTable: Sendable {
         let target = try change { (state) throws(LogStoreError) in
             try Self.append(resting(state).mapValues { _ in .some(gap.upperBound) }, &state)
         }
-        if let target { try PartitionCore.synchronize([target]) }
+        try Self.synchronize(target)
     }
 
     /// Whether the log still says that a transaction's marker was at `offset`. Reads all of the log.
@@ -170,7 +172,12 @@ final class CursorTable: Sendable {
         let target = try change { (state) throws(LogStoreError) in
             try Self.drop(state.positions.keys.filter(isDropped), &state)
         }
-        if let target { try PartitionCore.synchronize([target]) }
+        try Self.synchronize(target)
+    }
+
+    private static func synchronize(_ target: SyncTarget?) throws(LogStoreError) {
+        guard let target else { return }
+        try finishingChange { () throws(LogStoreError) in try PartitionCore.synchronize([target]) }
     }
 
     /// Changes positions while no transaction does.
@@ -192,8 +199,12 @@ final class CursorTable: Sendable {
         repeat {
             let some = rest.prefix(dropsAtOnce)
             rest = rest.dropFirst(dropsAtOnce)
-            target = try append(
-                Dictionary(uniqueKeysWithValues: some.map { ($0, nil) }), &state)
+            do throws(LogStoreError) {
+                target = try append(
+                    Dictionary(uniqueKeysWithValues: some.map { ($0, nil) }), &state)
+            } catch {
+                throw target == nil ? error : error.afterChange()
+            }
         } while !rest.isEmpty
         return target
     }
@@ -208,7 +219,10 @@ final class CursorTable: Sendable {
         guard let log = state.log else { return nil }
         if positions.isEmpty { return (log, try log.endOffset) }
         let batch = try log.batch(records(positions), settings)
-        let end = try log.write(batch).upperBound
+        // A commit may let retention make room.
+        let end = try log.transactions.reserve.spend(.half) { () throws(LogStoreError) in
+            try log.write(batch).upperBound
+        }
         for (key, offset) in positions { state.positions[key] = offset }
         return (log, end)
     }

@@ -89,7 +89,7 @@ extension LogPartition {
     ) throws -> Appended {
         let appended = try core.append(records, topic.settings, ifUnchanged: version)
         if topic.core.isSynced(durability) {
-            try core.synchronize(upTo: appended.offsets.upperBound)
+            try topic.core.synchronize([appended])
         }
         return appended
     }
@@ -113,7 +113,7 @@ extension LogPartition {
             try core.append(records, topic.settings, ifUnchanged: version)
         }
         if topic.core.isSynced(durability) {
-            try await PartitionCore.synchronize([(core, appended.offsets.upperBound)], disk)
+            try await topic.core.synchronize([appended], disk)
         }
         return appended
     }

@@ -24,28 +24,34 @@ extension LogStore {
             core = try TopicCore.create(
                 line, in: directory, clock: world.clock, transactions)
         } catch {
-            // Undone now, for the full disk; by the next opening, where this fails too.
-            try undo(line, catalog)
-            throw LogStoreError(error, topic: name)
+            throw undo(line, after: LogStoreError(error, topic: name))
         }
         catalog[name]?.state = .live
-        try save(catalog)
+        do throws(LogStoreError) {
+            try reserve.spend(.half) { () throws(LogStoreError) in try save(catalog) }
+        } catch {
+            // After another error the file may call the topic live.
+            guard case .storageFull = error else { throw error }
+            throw undo(line, after: error)
+        }
         try withState { $0.topics[name] = core }
         core.touch()
+        reserve.refill()
         return core
     }
 
-    private func undo(
-        _ line: TopicCatalog.Line, _ catalog: TopicCatalog
-    ) throws(LogStoreError) {
+    /// Removes what exists of a topic whose creation has failed. Returns the error for the caller.
+    private func undo(_ line: TopicCatalog.Line, after failure: LogStoreError) -> LogStoreError {
         do throws(LogError) {
-            try directory.deleteLogs(of: line)
+            try directory.context.requireOnline()
+            try directory.removeEmptyLogs(line.partitions(in: 0..<line.partitions))
         } catch {
-            throw LogStoreError(error, topic: line.name)
+            // The next opening creates the rest.
+            return failure.afterChange()
         }
-        var catalog = catalog
-        catalog[line.name] = nil
-        try save(catalog)
+        // The file may keep the line: without a directory it does not count.
+        _ = try? withState { $0.catalog[line.name] = nil }
+        return failure
     }
 
     func delete(_ name: String) throws(LogStoreError) {
@@ -57,10 +63,21 @@ extension LogStore {
             state: .deleting, name: name, id: core.id, partitions: core.partitionCount,
             settings: core.settings)
         catalog[name] = line
-        try save(catalog)
+        try reserve.spend(.all) { () throws(LogStoreError) in try save(catalog) }
         try withState { $0.topics[name] = nil }
         core.finish(.unknownTopic(name))
-        _ = try finishDeletion(of: line, catalog)
+        try finishingChange { () throws(LogStoreError) in try finishDeletions() }
+    }
+
+    /// Does what is left to do for all topics that the catalog calls deleted.
+    private func finishDeletions() throws(LogStoreError) {
+        var catalog = try withState { $0.catalog }
+        for line in catalog.lines where line.state == .deleting {
+            catalog = try reserve.spend(.all) { () throws(LogStoreError) in
+                try finishDeletion(of: line, catalog)
+            }
+            reserve.reclaimSpace()
+        }
     }
 
     /// Does what is left to do for a topic that the catalog calls deleted. Returns the catalog
@@ -91,7 +108,7 @@ extension LogStore {
                 state: .live, name: core.name, id: core.id, partitions: core.partitionCount,
                 settings: settings, cluster: catalog[core.name]?.cluster,
                 adding: catalog[core.name]?.adding)
-            try save(catalog)
+            try reserve.spend(.all) { () throws(LogStoreError) in try save(catalog) }
             let hadKeyIndex = core.settings.indexesKeys
             core.use(settings)
             if hadKeyIndex, !settings.indexesKeys { core.removeKeyIndexes() }
@@ -113,7 +130,7 @@ extension LogStore {
     /// Applies retention, closes segments by age, writes checkpoints, then compacts each table that
     /// is due. All of it runs by itself at `Options.housekeepingInterval`.
     ///
-    /// - Throws: `closed`, `offline`, `storageFull`.
+    /// - Throws: `closed`, `offline`; `incomplete` if the disk has no room for the checkpoints.
     public func runHousekeeping() throws {
         try applyRetention()
         compactor.run()
@@ -127,7 +144,11 @@ extension LogStore {
             try deletePassedRecords()
             _ = directory.housekeeping(
                 now: world.clock.wall(), expiresByAge: { _ in true }, willDelete: willDelete)
+            reserve.reclaimSpace()
             try checkpoint()
+            try finishingChange { () throws(LogStoreError) in
+                try changes.withLock { (_) throws(LogStoreError) in try finishDeletions() }
+            }
         }
     }
 
@@ -139,12 +160,14 @@ extension LogStore {
         prepareReaders(of: partition, forStart: start.rawValue)
     }
 
-    /// Writes recovery points and log starts to their files.
+    /// Writes recovery points and log starts to their files, after records were deleted.
     func checkpoint() throws(LogStoreError) {
-        do throws(LogError) {
-            try directory.writeCheckpoints()
-        } catch {
-            throw LogStoreError(error)
+        try finishingChange { () throws(LogStoreError) in
+            try reserve.spend(.all) { () throws(LogStoreError) in
+                do throws(LogError) { try directory.writeCheckpoints() } catch {
+                    throw LogStoreError(error)
+                }
+            }
         }
     }
 
@@ -152,8 +175,8 @@ extension LogStore {
     /// to check. `follow` ends; every other call and sequence throws `closed`. Closing twice does
     /// nothing.
     ///
-    /// - Throws: `offline`, `storageFull`. The store is closed all the same, and the next opening
-    ///   checks it.
+    /// - Throws: `offline`; `incomplete` on a full disk. The store is closed all the same, and the next
+    ///   opening checks it.
     public func close() throws {
         guard let topics = endState() else { return }
         for topic in topics { topic.finish(.closed) }

@@ -18,6 +18,7 @@ extension LogStore {
             clock: machine.clock, random: machine.random,
             files: MemoryFileSystem(capacity: max(capacity, 0), clock: machine.clock),
             background: machine.background, log: machine.log)
-        return try open("/(in memory)", options: options, world: world)
+        return try open(
+            "/(in memory)", options: options, world: world, reserveBytes: StoreReserve.defaultBytes)
     }
 }

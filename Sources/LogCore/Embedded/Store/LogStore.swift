@@ -41,6 +41,7 @@ public final class LogStore: Sendable {
     /// For transactions of async code, which would else wait for one another on the threads of `disk`.
     let committing = DiskQueue(width: 1)
     let transactions: StoreTransactions
+    var reserve: StoreReserve { transactions.reserve }
     let cursors: CursorTable
     let compactor: Compactor
     private let state: Mutex<State>
@@ -103,7 +104,7 @@ public final class LogStore: Sendable {
         try open(
             absolute(path), options: options,
             world: .posix(log: MessageLog(handler: options.onMessage)),
-            disk: DiskQueue(width: options.diskThreads), progress: progress)
+            reserveBytes: StoreReserve.defaultBytes, progress: progress)
     }
 
     /// The program may change its working directory while the store is open.
@@ -113,16 +114,17 @@ public final class LogStore: Sendable {
     }
 
     /// As above, in a world of the caller's.
+    ///
+    /// - Parameter reserveBytes: see `StoreReserve`; zero for none.
     package static func open(
-        _ path: String, options: Options = Options(), world: World
+        _ path: String, options: Options = Options(), world: World, reserveBytes: Int = 0
     ) throws -> LogStore {
         try open(
-            path, options: options, world: world,
-            disk: DiskQueue(width: options.diskThreads), progress: { _ in })
+            path, options: options, world: world, reserveBytes: reserveBytes, progress: { _ in })
     }
 
-    static func open(
-        _ path: String, options: Options, world: World, disk: DiskQueue,
+    private static func open(
+        _ path: String, options: Options, world: World, reserveBytes: Int,
         progress: @escaping @Sendable (RecoveryProgress) -> Void
     ) throws(LogStoreError) -> LogStore {
         let directory: LogDirectory
@@ -133,11 +135,12 @@ public final class LogStore: Sendable {
         } catch {
             throw LogStoreError(error)
         }
-        try directory.endStoreTransactions()
-        let transactions = StoreTransactions()
+        let transactions = StoreTransactions(StoreReserve(in: directory, baseBytes: reserveBytes))
         let state = try StoreOpening(directory: directory, world: world, transactions).run()
         let store = LogStore(
-            directory: directory, world: world, disk: disk, options, transactions, state)
+            directory: directory, world: world, disk: DiskQueue(width: options.diskThreads),
+            options,
+            transactions, state)
         if let interval = options.housekeepingInterval {
             Housekeeper.start(store, every: interval)
         }
@@ -214,10 +217,11 @@ public final class LogStore: Sendable {
     }
 
     /// Deletes a topic, its records and the cursors' positions in it. Those who follow it get
-    /// `unknownTopic`. It stays deleted after a crash; its files are removed a minute later. A new
-    /// topic of the same name inherits nothing.
+    /// `unknownTopic`. It stays deleted after a crash; its files are removed a minute later, or
+    /// at once if the disk is full. A new topic of the same name inherits nothing.
     ///
-    /// - Throws: `unknownTopic`; `invalidTopicName` for one of the store's own; `offline`.
+    /// - Throws: `unknownTopic`; `invalidTopicName` for one of the store's own; `storageFull`, `offline`.
+    ///   With `incomplete` the topic is deleted, and housekeeping removes its files.
     public func deleteTopic(_ name: String) throws {
         guard !name.hasPrefix(Self.internalPrefix) else {
             throw LogStoreError.invalidTopicName(name)

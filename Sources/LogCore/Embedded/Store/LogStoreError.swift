@@ -22,7 +22,7 @@ public enum LogStoreError: Error, Sendable, Hashable {
     /// Another process has the directory open, or another `LogStore` of this one. A directory has
     /// one owner at a time.
     case locked(path: String)
-    /// The store was closed.
+    /// The store was closed. A call that was under way at that moment may have taken effect.
     case closed
     /// There is no topic of that name, or it was deleted while the caller held it.
     case unknownTopic(String)
@@ -59,12 +59,21 @@ public enum LogStoreError: Error, Sendable, Hashable {
 
     /// The disk is full. Nothing has changed, and the store goes on when there is room.
     case storageFull(path: String)
+    /// The call failed after it had changed something. `cause` says why, and is usually `storageFull`.
+    ///
+    /// - After an append, the records in `appended` are in the log and readers see them. They may not be
+    ///   on disk yet. The other records were not appended.
+    /// - After a transaction, readers see nothing of it. But if the store is closed or dies before its
+    ///   next transaction or cursor commit succeeds, the next opening may commit all of it.
+    /// - After any other call, the change may be in effect and may not be on disk. Repeating it is safe.
+    indirect case incomplete(appended: [Appended], cause: LogStoreError)
     /// Bytes on the disk are not what was written. Nothing was cut; other partitions go on.
     case damaged(file: String, position: Int, reason: String)
     /// An earlier write or sync failed, so nobody knows what is on the disk: nothing is accepted
     /// any more. Close the store, repair the disk, open again.
     case offline(path: String, reason: String)
-    /// Another call to the file system failed.
+    /// Another call to the file system failed. A change to a topic or its settings may be on disk all the
+    /// same: the next opening shows it.
     case io(path: String, reason: String)
 }
 
@@ -100,6 +109,11 @@ extension LogStoreError: CustomStringConvertible {
         case .tooManyCursors(let limit):
             "the store has reached its limit of \(limit) cursor positions"
         case .storageFull(let path): "no space is left for \(path)"
+        case .incomplete(let appended, let cause):
+            appended.isEmpty
+                ? "the change may have taken effect, but could not be finished: \(cause)"
+                : "\(appended.reduce(0) { $0 + $1.offsets.count }) records were appended, but the "
+                    + "append could not be finished: \(cause)"
         case .damaged(let file, let position, let reason):
             "\(file) is damaged at position \(position): \(reason)"
         case .offline(let path, let reason): "\(path) is offline since \(reason)"
@@ -140,9 +154,25 @@ extension LogStoreError {
         }
     }
 
+    /// This error, for a call that has already changed something.
+    func afterChange(appending appended: [Appended] = []) -> LogStoreError {
+        switch self {
+        // These do not claim that nothing has changed, and no later call succeeds on that topic.
+        case .offline, .closed, .unknownTopic, .incomplete: self
+        default: .incomplete(appended: appended, cause: self)
+        }
+    }
+
     init(_ error: FileError) {
         self =
             error.isNoSpace
             ? .storageFull(path: error.path) : .io(path: error.path, reason: error.description)
     }
+}
+
+/// Runs the steps of a call that follow its change, so that their errors do not deny that change.
+func finishingChange(
+    appending appended: [Appended] = [], _ steps: () throws(LogStoreError) -> Void
+) throws(LogStoreError) {
+    do throws(LogStoreError) { try steps() } catch { throw error.afterChange(appending: appended) }
 }

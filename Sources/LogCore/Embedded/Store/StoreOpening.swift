@@ -13,7 +13,25 @@ struct StoreOpening {
         self.transactions = transactions
     }
 
+    /// Also ends unfinished transactions. On a full disk it uses the store's reserve.
     func run() throws(LogStoreError) -> LogStore.State {
+        let reserve = transactions.reserve
+        // Recovery has left these for lack of space. Any other error comes when the log is used.
+        for log in directory.logs(where: { !$0.isSound && !$0.isDamaged }) {
+            try? reserve.spend(.all) { () throws(LogStoreError) in
+                do throws(LogError) { _ = try log.logEndOffset } catch {
+                    throw LogStoreError(error)
+                }
+            }
+        }
+        defer { reserve.refill() }
+        return try reserve.spend(.all) { () throws(LogStoreError) in
+            try directory.endStoreTransactions()
+            return try reconcile()
+        }
+    }
+
+    private func reconcile() throws(LogStoreError) -> LogStore.State {
         let stored = try TopicCatalog.read(in: directory.path, world.files)
         var catalog = stored
         var topics: [ExactString: TopicCore] = [:]
@@ -59,6 +77,8 @@ struct StoreOpening {
                 if line.cluster != nil && logs.isEmpty { return nil }
                 return try directory.finishAddingPartitions(line)
             }
+            // Its creation had not begun, or was undone on a full disk.
+            if logs.isEmpty { return nil }
             _ = try TopicCore.create(
                 line, in: directory, clock: world.clock, transactions)
             var live = line

@@ -46,7 +46,7 @@ public struct LogPartition: Sendable {
     /// - Throws: `unexpectedEndOffset` when somebody else appended first, `recordTooLarge`,
     ///   `appendTooLarge`, `keyRequired`, `storageFull`: nothing was appended. With `synced`,
     ///   `offline` when the sync failed: whether the records are there shows when the directory is
-    ///   opened again.
+    ///   opened again; `incomplete` when they are there and could not be synced.
     @discardableResult
     public func append(
         _ records: [NewRecord], expectedEndOffset: Int64? = nil, durability: Durability? = nil
@@ -54,7 +54,7 @@ public struct LogPartition: Sendable {
         let settings = topic.settings
         let appended = try core.append(records, settings, expected: expectedEndOffset)
         if (durability ?? settings.durability) == .synced {
-            try core.synchronize(upTo: appended.offsets.upperBound)
+            try topic.core.synchronize([appended])
         }
         return appended
     }
@@ -138,7 +138,8 @@ public struct LogPartition: Sendable {
     /// Makes `offset` the first that can be read; on disk when this returns. Nothing happens when
     /// the partition starts there or later. The files go with the next housekeeping.
     ///
-    /// - Throws: `offsetOutOfRange` for an offset above the end.
+    /// - Throws: `offsetOutOfRange` for an offset above the end; `incomplete` if the records are
+    ///   deleted, and a restart may bring them back.
     public func deleteRecords(before offset: Int64) throws {
         if try offset <= core.endOffset { topic.store.prepareReaders(of: core, forStart: offset) }
         try core.deleteRecords(before: offset)

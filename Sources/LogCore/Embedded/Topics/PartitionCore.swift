@@ -90,18 +90,43 @@ final class PartitionCore: Sendable {
         _ records: [NewRecord], at indices: ArraySlice<Int>? = nil, _ settings: TopicSettings,
         expected: Int64? = nil
     ) throws(LogStoreError) -> Appended {
-        let now = clock.wall()
         if indices?.isEmpty ?? records.isEmpty {
-            return try appendNothing(expected: expected, now: now)
+            return try appendNothing(expected: expected, now: clock.wall())
         }
+        return try append(encode(records, at: indices, settings), settings, expected: expected)
+    }
+
+    /// The records of one append, ready to be written once.
+    struct Encoded {
+        let batches: Bytes
+        let recordCount: Int
+        let time: Timestamp
+    }
+
+    /// The first step of `append`, which changes nothing.
+    ///
+    /// - Precondition: there is at least one record.
+    @inline(__always)
+    func encode(
+        _ records: [NewRecord], at indices: ArraySlice<Int>?, _ settings: TopicSettings
+    ) throws(LogStoreError) -> Encoded {
+        let now = clock.wall()
         let batches = try BatchEncoder(settings, topic: topic, now: now)
             .encodeSplittingIfNeeded(records, at: indices)
+        return Encoded(batches: batches, recordCount: indices?.count ?? records.count, time: now)
+    }
+
+    /// The second step of `append`.
+    @inline(__always)
+    func append(
+        _ encoded: Encoded, _ settings: TopicSettings, expected: Int64? = nil
+    ) throws(LogStoreError) -> Appended {
         if settings.indexesKeys {
             keyIndex.prepareToAppend(
-                batches, records: indices?.count ?? records.count, settings, in: self)
+                encoded.batches, records: encoded.recordCount, settings, in: self)
         }
-        let offsets = try writeBetweenTransactions(batches, expected: expected)
-        return Appended(partition: index, offsets: offsets, timestamp: now.rawValue)
+        let offsets = try writeBetweenTransactions(encoded.batches, expected: expected)
+        return Appended(partition: index, offsets: offsets, timestamp: encoded.time.rawValue)
     }
 
     /// As `append`, for records of one key, and only if that key is still at `version`.

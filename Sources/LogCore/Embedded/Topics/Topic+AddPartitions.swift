@@ -63,13 +63,13 @@ extension LogStore {
             catalog[line.name]?.adding = nil
             try save(catalog)
         } catch {
-            try? undoGrowth(of: line)
-            throw error
+            throw (try? undoGrowth(of: line)) == nil ? error.afterChange() : error
         }
         let partitions = logs.map { PartitionCore($0, clock: world.clock, transactions) }
         // Under the lock, so that `close` either finds them or makes this throw.
         try withState { _ in core.add(partitions) }
         core.touch()
+        reserve.refill()
     }
 
     private func lineToGrow(
@@ -136,7 +136,7 @@ extension LogDirectory {
     }
 
     /// Deletes logs that never held a record, also the directories that `createLogs` leaves if it fails.
-    fileprivate func removeEmptyLogs(_ partitions: [TopicPartition]) throws(LogError) {
+    func removeEmptyLogs(_ partitions: [TopicPartition]) throws(LogError) {
         for partition in partitions where log(partition) != nil { try deleteLog(partition) }
         let files = context.files
         try context.writing { () throws(FileError) in

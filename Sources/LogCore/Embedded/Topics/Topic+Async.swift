@@ -40,7 +40,7 @@ extension Topic {
         _ appended: [Appended], _ durability: Durability?
     ) async throws {
         guard core.isSynced(durability) else { return }
-        try await PartitionCore.synchronize(core.targets(appended), store.disk)
+        try await core.synchronize(appended, store.disk)
     }
 
     /// As the form that blocks.
@@ -82,7 +82,7 @@ extension LogPartition {
             try core.append(records, settings, expected: expectedEndOffset)
         }
         if topic.core.isSynced(durability) {
-            try await PartitionCore.synchronize([(core, appended.offsets.upperBound)], disk)
+            try await topic.core.synchronize([appended], disk)
         }
         return appended
     }

@@ -69,7 +69,7 @@ public struct Topic: Sendable {
     ///
     /// - Throws: `recordTooLarge`, `keyRequired`, `storageFull`: nothing was appended. With
     ///   `synced`, `offline` when the sync failed: whether the record is there shows when the
-    ///   directory is opened again.
+    ///   directory is opened again; `incomplete` when it is there and could not be synced.
     @discardableResult
     public func append(
         _ record: NewRecord, durability: Durability? = nil
@@ -77,7 +77,7 @@ public struct Topic: Sendable {
         let settings = core.settings
         let appended = try core.append(record, settings)
         if (durability ?? settings.durability) == .synced {
-            try PartitionCore.synchronize(core.targets([appended]))
+            try core.synchronize([appended])
         }
         return appended
     }
@@ -88,22 +88,23 @@ public struct Topic: Sendable {
     /// Within a partition they keep their order and are one batch: all of them are there or none, also
     /// after a crash, and no other record comes between. So they must fit in one batch
     /// (`TopicSettings.maximumBatchBytes`), unless `splitBatchBytes` is set. Partitions are written one
-    /// after another, by number; when one refuses, the error is thrown and what was written to those
-    /// before it stays.
+    /// after another, by number. If one fails, what was written to those before it stays, and the error
+    /// is `incomplete`, which names them.
     ///
     /// - Parameters:
     ///   - durability: nil for the topic's own.
     ///   - partitioner: chooses a record's partition instead, given their number.
     /// - Returns: one value for each partition that got records, by number.
-    /// - Throws: `recordTooLarge`, `appendTooLarge`, `keyRequired`, `storageFull`, `offline`;
-    ///   `partitionOutOfRange` for a partitioner that returns a partition which is not there.
+    /// - Throws: `recordTooLarge`, `appendTooLarge`, `keyRequired`, `storageFull`, and
+    ///   `partitionOutOfRange` for a partitioner that returns a partition which is not there: nothing
+    ///   was appended. `incomplete`, `offline`.
     @discardableResult
     public func append(
         _ records: [NewRecord], durability: Durability? = nil,
         partitioner: ((_ record: NewRecord, _ partitions: Int) -> Int)? = nil
     ) throws -> [Appended] {
         let appended = try core.append(records, by: partitioner)
-        if core.isSynced(durability) { try PartitionCore.synchronize(core.targets(appended)) }
+        if core.isSynced(durability) { try core.synchronize(appended) }
         return appended
     }
 
@@ -190,7 +191,7 @@ public struct Topic: Sendable {
     /// Replaces the settings. They are on disk when this returns, and hold for later appends;
     /// what is in the log stays as it is until retention or compaction comes to it.
     ///
-    /// - Throws: `invalidSettings`.
+    /// - Throws: `invalidSettings`; `storageFull` if the store's reserve is used up too.
     public func update(_ settings: TopicSettings) throws {
         try store.update(core, settings)
     }

@@ -10,7 +10,8 @@ internal import ApusPrimitives
 /// durably, and always before the directories follow:
 ///
 /// - A topic is made by a line `creating`, then its directories, then the line `live`. A crash in
-///   between leaves some of the directories; the next opening makes the rest.
+///   between leaves some of the directories; the next opening makes the rest. If there are none, it drops
+///   the line, so undoing a creation needs no space.
 /// - A topic is deleted by a line `deleting`, then its directories are removed, then the line. A
 ///   crash in between leaves some of the directories; the next opening removes the rest.
 /// - Partitions are added by a word `adding=…`, then their directories, then the new number. If a
@@ -125,8 +126,15 @@ struct TopicCatalog: Sendable, Equatable {
 
     /// Replaces the file. On return it is on disk.
     func write(in directory: String, _ files: any FileSystem) throws(FileError) {
-        try files.replaceDurably(
-            directory + "/" + Self.fileName, with: encoded, directory: directory)
+        try files.replace(directory + "/" + Self.fileName, with: encoded)
+        do throws(FileError) {
+            try files.synchronizeDirectory(directory)
+        } catch  where error.isNoSpace {
+            // The file is replaced, so this must not pass for a write that changed nothing.
+            throw FileError(
+                operation: "\(error.operation) on a full disk", path: error.path,
+                code: FileError.badData)
+        }
     }
 
     var encoded: Bytes {

@@ -102,9 +102,27 @@ final class TopicCore: Sendable {
         if partitionCount == 1, partitioner == nil {
             return records.isEmpty ? [] : [try partition(0).append(records, settings)]
         }
+        let routes = try route(records, by: partitioner)
+        if routes.count == 1 {
+            return [
+                try partition(routes[0].partition).append(records, at: routes[0].places, settings)
+            ]
+        }
+        // All are encoded first, so that a record which is refused leaves every partition unchanged.
+        var parts: [(partition: PartitionCore, encoded: PartitionCore.Encoded)] = []
+        parts.reserveCapacity(routes.count)
+        for (index, places) in routes {
+            let partition = try partition(index)
+            parts.append((partition, try partition.encode(records, at: places, settings)))
+        }
         var appended: [Appended] = []
-        for (index, places) in try route(records, by: partitioner) {
-            appended.append(try partition(index).append(records, at: places, settings))
+        appended.reserveCapacity(parts.count)
+        do throws(LogStoreError) {
+            for (partition, encoded) in parts {
+                appended.append(try partition.append(encoded, settings))
+            }
+        } catch {
+            throw appended.isEmpty ? error : error.afterChange(appending: appended)
         }
         return appended
     }

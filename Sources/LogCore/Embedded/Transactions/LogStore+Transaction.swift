@@ -20,7 +20,8 @@ extension LogStore {
     /// - Returns: what the body returns.
     /// - Throws: what the body throws, `unexpectedEndOffset`, `recordTooLarge`, `appendTooLarge`,
     ///   `keyRequired`, `tooManyCursors`, `offsetOutOfRange`, `storageFull`: nothing has happened. With
-    ///   `offline` the next opening shows whether all of it is there or nothing.
+    ///   `offline` the next opening shows whether all of it is there or nothing. With `incomplete`
+    ///   nothing is there, unless the store ends before it has room again.
     @discardableResult
     public func transaction<Success>(
         _ body: (inout Transaction) throws -> Success

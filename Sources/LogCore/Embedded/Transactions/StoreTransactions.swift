@@ -19,8 +19,8 @@ internal import Synchronization
 /// Kafka's at each moment; to its tools this is a transaction like others, with `__cursors` for its
 /// coordinator.
 ///
-/// Where step 1, 2 or 3 fails, the markers say that the transaction was aborted. Where a full disk has no
-/// room for a marker, that is *owed*: whoever writes next writes it first, and until then readers stop
+/// Where step 1, 2 or 3 fails, the markers say that the transaction was aborted. Where a full disk and the
+/// reserve have no room for a marker, that is *owed*: whoever writes next writes it first, and until then readers stop
 /// before the transaction in that partition. Tables and reads by key write it too, or throw.
 ///
 /// Invariants:
@@ -38,6 +38,8 @@ final class StoreTransactions: Sendable {
         var owed: [TransactionEnd] = []
     }
 
+    /// Of the store. It is here because every partition knows this object.
+    let reserve: StoreReserve
     /// Held by who commits a group.
     private let progress = Mutex(Progress())
     private let queue = Mutex<[PendingTransaction]>([])
@@ -50,6 +52,8 @@ final class StoreTransactions: Sendable {
 
     /// Positions that one group may change, unless a single transaction has more.
     private static let groupLimit = 1000
+
+    init(_ reserve: StoreReserve = .none) { self.reserve = reserve }
 
     // MARK: Beside transactions
 
@@ -111,10 +115,11 @@ final class StoreTransactions: Sendable {
         try progress.withLock { (progress) throws(LogStoreError) in
             // What cannot be ended now is ended by the next opening.
             try? settle(&progress)
+            reserve.releaseForClosing()
             do throws(LogError) {
                 try directory.close()
             } catch {
-                throw LogStoreError(error)
+                throw LogStoreError(error).afterChange()
             }
         }
     }
@@ -129,7 +134,7 @@ final class StoreTransactions: Sendable {
 
     /// Returns when the transaction is committed, and on disk. Blocks.
     ///
-    /// - Throws: why nothing of it is there; with `offline` the next opening says whether it is.
+    /// - Throws: why nothing of it is there; with `offline` and `incomplete` the next opening may find it.
     func finish(
         _ transaction: PendingTransaction, _ cursors: CursorTable, in directory: LogDirectory
     ) throws(LogStoreError) {
@@ -176,6 +181,7 @@ final class StoreTransactions: Sendable {
             for transaction in group { transaction.finish(nil) }
         } catch {
             if group.count == 1 { return group[0].finish(error) }
+            if case .incomplete = error { return group.forEach { $0.finish(error) } }
             // One of them may be to blame for all.
             for transaction in group { commit([transaction], &progress, cursors, directory) }
         }
@@ -213,7 +219,9 @@ final class StoreTransactions: Sendable {
             try PartitionCore.synchronize(targets + [(decision.log, decision.end)])
         } catch {
             write(end, &progress) {}
-            throw error
+            // Until the abort is on disk beside the decision, the next opening may commit it.
+            let isAborted = progress.owed.isEmpty || (try? end.writeBesideDecision()) != nil
+            throw isAborted ? error : error.afterChange()
         }
         end.outcome = .commit
         write(end, &progress) { cursors.apply(decision) }
@@ -227,8 +235,8 @@ final class StoreTransactions: Sendable {
             isEnding.store(true, ordering: .sequentiallyConsistent)
             // First: who finds a cursor moved, and reads, waits for the records.
             moveCursors()
-            do throws(LogError) {
-                try end.write()
+            do throws(LogStoreError) {
+                try writeMarkers(end)
             } catch {
                 progress.owed.append(end)
                 owesCommit.store(end.outcome == .commit, ordering: .sequentiallyConsistent)
@@ -237,10 +245,16 @@ final class StoreTransactions: Sendable {
         }
     }
 
+    private func writeMarkers(_ end: TransactionEnd) throws(LogStoreError) {
+        try reserve.spend(.half) { () throws(LogStoreError) in
+            do throws(LogError) { try end.write() } catch { throw LogStoreError(error) }
+        }
+    }
+
     /// Writes the markers that are owed.
     private func settle(_ progress: inout Progress) throws(LogStoreError) {
         while let end = progress.owed.first {
-            do throws(LogError) { try end.write() } catch { throw LogStoreError(error) }
+            try writeMarkers(end)
             progress.owed.removeFirst()
             if progress.owed.isEmpty { owesCommit.store(false, ordering: .sequentiallyConsistent) }
         }

@@ -28,11 +28,15 @@ struct TransactionEnd: Sendable {
     ///
     /// - Throws: where it has to be done again.
     func write() throws(LogError) {
-        if let decision {
-            try write(at: decision)
-            if outcome == .abort { try decision.log.commit(upTo: decision.log.logEndOffset) }
-        }
+        try writeBesideDecision()
         for place in places { try write(at: place) }
+    }
+
+    /// Writes the first marker, unless it is there.
+    func writeBesideDecision() throws(LogError) {
+        guard let decision else { return }
+        try write(at: decision)
+        if outcome == .abort { try decision.log.commit(upTo: decision.log.logEndOffset) }
     }
 
     private func write(at place: Place) throws(LogError) {

@@ -1,0 +1,143 @@
+import ApusLogShapes
+import ApusPrimitives
+import LogCore
+import Testing
+
+@Suite("A store whose disk has no byte free")
+struct FullStoreTests {
+    private var rig = StoreRig()
+    private let value = RecordBytes(String(repeating: "x", count: 900))
+
+    /// A topic of 20 records on a full disk.
+    private func filled(_ change: (inout TopicSettings) -> Void = { _ in }) throws -> Topic {
+        var settings = TopicSettings()
+        change(&settings)
+        let topic = try rig.open().createTopic("t", settings: settings)
+        for _ in 0..<20 { try topic.append(value) }
+        rig.disk.fill()
+        #expect(storeError { try topic.append(value) }?.isStorageFull == true)
+        return topic
+    }
+
+    @Test(
+        "a broker's retention by time deletes everything that has expired", arguments: [200, 9000])
+    func retentionByTime(segmentBytes: Int) throws {
+        var configuration = LogConfiguration()
+        (configuration.segmentBytes, configuration.retentionMilliseconds) = (segmentBytes, 1000)
+        func open() throws -> LogDirectory {
+            try LogDirectory.open(
+                StoreRig.path, world: rig.world, configuration: { _ in configuration })
+        }
+        let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
+        let directory = try open()
+        let log = try directory.createLog(
+            partition, topicID: TopicID(high: 1, low: 2), configuration: configuration)
+        for sequence in 0..<Int32(10) { try log.append(1, from: sequence) }
+        rig.disk.fill()
+        rig.clock.advance(by: 2000)
+        #expect(directory.housekeeping(now: rig.clock.wall()) == [partition])
+        #expect(try log.logStartOffset == Offset(10))
+        try log.append("there is room again")
+        rig.disk.makeRoom()
+        let recovered = try #require(try open().log(partition))
+        #expect(try recovered.values() == ["there is room again"])
+        #expect(try recovered.producerStates.map(\.lastSequence) == [9])
+    }
+
+    @Test("lowering retentionBytes makes room")
+    func retentionBySize() throws {
+        let topic = try filled { $0.segmentBytes = 2048 }
+        try topic.update { $0.retentionBytes = 4096 }
+        try topic.store.runHousekeeping()
+        #expect(try topic.append(value).offset == 20)
+    }
+
+    @Test("deleting all records makes room, although their segment is not closed")
+    func deleteRecords() throws {
+        let topic = try filled()
+        try topic.partition(0).deleteRecords(before: 20)
+        try topic.store.runHousekeeping()
+        #expect(try topic.append(value).offset == 20)
+    }
+
+    @Test("an outbox drains")
+    func outbox() throws {
+        let topic = try filled { ($0.deletesAfterCursors, $0.segmentBytes) = (["c"], 2048) }
+        try topic.store.cursor(named: "c").commit(15, in: topic.partition(0))
+        try topic.store.runHousekeeping()
+        #expect(try topic.append(value).offset == 20)
+    }
+
+    @Test("after a kill it opens, is backed up, and deleting a topic makes room at once")
+    func restart() throws {
+        _ = try filled { $0.segmentBytes = 2048 }
+        let store = try rig.open()
+        try store.backup(to: StoreRig.backupPath)
+        try store.deleteTopic("t")
+        try store.createTopic("u").append(value)
+        #expect(try rig.open(StoreRig.backupPath).topic("t").values.count == 20)
+    }
+
+    @Test("it is closed cleanly")
+    func closing() throws {
+        try filled().store.close()
+        #expect(try rig.open().recovery.wasClosedCleanly)
+    }
+
+    @Test("stores on disk and in memory keep a reserve without being asked")
+    func defaultReserve() throws {
+        let directory = try TemporaryDirectory()
+        try LogStore.open(directory.path).close()
+        #expect(
+            try PosixFileSystem().attributes(directory.path + "/apus-reserve")?.size == 256 << 10)
+
+        let store = try LogStore.inMemory(capacity: 50_000)
+        let topic = try store.createTopic("t")
+        for filler in [value, "x"] { while (try? topic.append(filler)) != nil {} }
+        try store.deleteTopic("t")
+        #expect(try store.createTopic("t").append(value).offset == 0)
+    }
+
+    @Test("cursor commits leave enough of the reserve to delete a topic")
+    func reserveIsShared() throws {
+        let topic = try filled()
+        let (cursor, partition) = (try topic.store.cursor(named: "c"), try topic.partition(0))
+        var commits: Int64 = 0
+        let error = storeError {
+            while commits < 1000 {
+                try cursor.reset(to: .offset(commits % 2), in: partition)
+                commits += 1
+            }
+        }
+        #expect(error?.isStorageFull == true && commits > 50)
+        try topic.store.deleteTopic("t")
+    }
+
+    @Test("a record that is appended and cannot be synced is named in the error")
+    mutating func unsynced() throws {
+        rig.reserveBytes = 0
+        let topic = try rig.open().createTopic("t")
+        rig.disk.fill(afterWrites: 1)
+        let error = storeError { try topic.append("once", durability: .synced) }
+        guard case .incomplete(let appended, cause: .storageFull)? = error else {
+            return #expect(Bool(false), "\(String(describing: error))")
+        }
+        #expect(appended.map(\.offsets) == [0..<1])
+        #expect(try topic.values == ["once"])
+    }
+
+    @Test("a bad record for one partition keeps an append out of all partitions")
+    func badRecord() throws {
+        let topic = try rig.open().createTopic("t", partitions: 2, settings: .compacted)
+        let records = [NewRecord("good", key: "k"), NewRecord("without a key")]
+        let error = storeError {
+            try topic.append(records) { record, _ in record.key == nil ? 1 : 0 }
+        }
+        #expect(error == .keyRequired(topic: "t"))
+        #expect(try topic.values == [])
+    }
+}
+
+extension LogStoreError {
+    fileprivate var isStorageFull: Bool { if case .storageFull = self { true } else { false } }
+}
