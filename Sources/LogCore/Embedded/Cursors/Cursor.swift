@@ -20,7 +20,7 @@ internal import Synchronization
 ///
 /// A cursor has positions in any number of topics; a topic's deletion deletes those in it. Two readers
 /// of one name share one progress and each get all records: give each its own name, or its own
-/// partitions.
+/// partitions. A topic of another store is an `unknownTopic`.
 public struct Cursor: Sendable {
     /// What it was asked for by: its progress is found under this name.
     public let name: String
@@ -34,8 +34,7 @@ public struct Cursor: Sendable {
     /// `offsetOutOfRange` rather than to pass over records in silence, and `reset` goes on. A cursor
     /// that has passed every deleted record moves up with the start.
     public func position(of partition: LogPartition) throws -> Int64? {
-        try store.readyCursors(forCommit: false)
-        return store.cursors.position(key(partition.core))
+        try position(of: partition.core)
     }
 
     /// How many offsets lie between the cursor and the topic's end: the records still to be
@@ -133,6 +132,7 @@ public struct Cursor: Sendable {
     func move(to positions: [SyncTarget], movingBack: Bool) throws(LogStoreError) {
         var offsets: [CursorTable.Key: Int64] = [:]
         for (partition, offset) in positions {
+            try requireSameStore(partition)
             try partition.check(offset)
             offsets[key(partition)] = try partition.skippingDeletedGap(from: offset)
         }
@@ -148,10 +148,21 @@ public struct Cursor: Sendable {
             partition: partition.index)
     }
 
+    private func requireSameStore(_ partition: PartitionCore) throws(LogStoreError) {
+        guard partition.transactions === store.transactions else {
+            throw .unknownTopic(partition.topic)
+        }
+    }
+
+    private func position(of partition: PartitionCore) throws(LogStoreError) -> Int64? {
+        try requireSameStore(partition)
+        try store.readyCursors(forCommit: false)
+        return store.cursors.position(key(partition))
+    }
+
     /// Where reading goes on; nil where nothing was committed yet.
     func resumeOffset(in partition: PartitionCore) throws(LogStoreError) -> Int64? {
-        try store.readyCursors(forCommit: false)
-        guard let position = store.cursors.position(key(partition)) else { return nil }
+        guard let position = try position(of: partition) else { return nil }
         // A broker or an earlier release has deleted the marker without moving the cursor.
         guard try position == partition.startOffset - 1,
             try store.cursors.hasMarker(at: position, in: partition)

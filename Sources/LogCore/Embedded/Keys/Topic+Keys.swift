@@ -36,13 +36,14 @@ extension Topic {
     /// bound of the result's `offsets`.
     ///
     /// - Throws: `unexpectedEndOffset` if the key has changed, `invalidSettings` for a record of another
-    ///   key: nothing was appended. Also what `append(_:durability:)` throws.
+    ///   key, or a key that `addPartitions` has moved away from its records: nothing was appended. Also what `append(_:durability:)` throws.
     @discardableResult
     public func append(
         _ records: [NewRecord], ifUnchanged version: KeyVersion, durability: Durability? = nil
     ) throws -> Appended {
-        try partition(forKey: version.key)
-            .append(records, ifUnchanged: version, durability: durability)
+        let partition = try partition(forKey: version.key)
+        try core.requireUnmoved(version.key, in: partition.index)
+        return try partition.append(records, ifUnchanged: version, durability: durability)
     }
 
     /// As the form that blocks.
@@ -67,8 +68,11 @@ extension Topic {
     public func append(
         _ records: [NewRecord], ifUnchanged version: KeyVersion, durability: Durability? = nil
     ) async throws -> Appended {
-        try await partition(forKey: version.key)
-            .append(records, ifUnchanged: version, durability: durability)
+        let partition = try partition(forKey: version.key)
+        if core.hasMovedKeys {
+            try await store.disk.run { try core.requireUnmoved(version.key, in: partition.index) }
+        }
+        return try await partition.append(records, ifUnchanged: version, durability: durability)
     }
 }
 

@@ -107,7 +107,8 @@ extension LogStore {
             catalog[core.name] = TopicCatalog.Line(
                 state: .live, name: core.name, id: core.id, partitions: core.partitionCount,
                 settings: settings, cluster: catalog[core.name]?.cluster,
-                adding: catalog[core.name]?.adding)
+                adding: catalog[core.name]?.adding,
+                earlierCounts: catalog[core.name]?.earlierCounts ?? [])
             try reserve.spend(.all) { () throws(LogStoreError) in try save(catalog) }
             let hadKeyIndex = core.settings.indexesKeys
             core.use(settings)

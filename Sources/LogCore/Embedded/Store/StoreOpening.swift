@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import Synchronization
 
 /// Reconciles the catalog with the directories when a store is opened: topics that a crash left half
 /// made are made whole, and those that it left half deleted are deleted.
@@ -117,6 +118,7 @@ struct StoreOpening {
         let id = line?.id ?? logs.lazy.map(\.topicID).first { $0 != .zero } ?? .zero
         for log in logs where log.topicID != id { restore(id, to: log, settings) }
         let topic = TopicCore(name: name, id: id, partitions: partitions, settings: settings)
+        topic.earlierCounts.withLock { $0 = line?.earlierCounts ?? [] }
         topic.use(topic.settings)
         return topic
     }

@@ -12,7 +12,9 @@ extension Topic {
     /// Compaction keeps a key's last record in its old partition, so a table may show that value
     /// again, even after the key has been deleted.
     ///
-    /// - Parameter movingKeys: accepts that for a topic that is compacted or indexes its keys.
+    /// - Parameter movingKeys: accepts that. Without it, a topic that is compacted or indexes its keys
+    ///   refuses to grow, and in any other topic `ifUnchanged` refuses the keys that have left records
+    ///   behind. To accept it later, pass the number of partitions that the topic has.
     /// - Throws: `invalidSettings` if the topic has more partitions, needs `movingKeys`, or is one
     ///   that a broker has served; `storageFull`, `offline`.
     public func addPartitions(upTo count: Int, movingKeys: Bool = false) throws {
@@ -45,11 +47,17 @@ extension LogStore {
             return state.catalog
         }
         let present = core.partitionCount
-        if count == present { return }
+        if count == present {
+            guard movingKeys, catalog[core.name]?.earlierCounts.isEmpty == false else { return }
+            catalog[core.name]?.earlierCounts = []
+            try save(catalog)
+            return core.earlierCounts.withLock { $0 = [] }
+        }
         var line = try lineToGrow(core, to: count, movingKeys: movingKeys, catalog)
         // An earlier attempt has failed, and may not have been undone.
         if line.adding != nil { try undoGrowth(of: line) }
         (line.partitions, line.adding) = (present, count)
+        if !movingKeys, line.earlierCounts.last != present { line.earlierCounts.append(present) }
         catalog[line.name] = line
         try save(catalog)
         let logs: [Log]
@@ -61,11 +69,13 @@ extension LogStore {
             }
             catalog[line.name]?.partitions = count
             catalog[line.name]?.adding = nil
+            if movingKeys { catalog[line.name]?.earlierCounts = [] }
             try save(catalog)
         } catch {
             throw (try? undoGrowth(of: line)) == nil ? error.afterChange() : error
         }
         let partitions = logs.map { PartitionCore($0, clock: world.clock, transactions) }
+        core.earlierCounts.withLock { $0 = movingKeys ? [] : line.earlierCounts }
         // Under the lock, so that `close` either finds them or makes this throw.
         try withState { _ in core.add(partitions) }
         core.touch()
@@ -104,6 +114,29 @@ extension LogStore {
             try directory.removeEmptyLogs(line.partitions(in: line.partitions..<count))
         } catch {
             throw LogStoreError(error, topic: line.name)
+        }
+    }
+}
+
+extension TopicCore {
+    /// Whether partitions were added without `movingKeys`.
+    var hasMovedKeys: Bool { partitionCount > 1 && earlierCounts.withLock { !$0.isEmpty } }
+
+    /// Refuses a condition on `key` that would not see the records which it has in an earlier partition.
+    /// Blocks if `hasMovedKeys`.
+    ///
+    /// - Parameter index: the partition in which the condition is checked.
+    func requireUnmoved(_ key: RecordBytes, in index: Int) throws(LogStoreError) {
+        guard hasMovedKeys else { return }
+        let homes = earlierCounts.withLock { $0 }.map { Partitioning.partition(of: key, count: $0) }
+        for home in Set(homes).sorted() where home != index {
+            if try partition(home).newestRecord(of: key, isIndexed: settings.indexesKeys) == nil {
+                continue
+            }
+            throw .invalidSettings(
+                "ifUnchanged would miss the key's records in partition \(home) of topic \"\(name)\", "
+                    + "because addPartitions has moved the key: append to that partition, or call "
+                    + "addPartitions(upTo: \(partitionCount), movingKeys: true) to accept that")
         }
     }
 }

@@ -41,6 +41,8 @@ struct TopicCatalog: Sendable, Equatable {
         var cluster: String?
         /// While partitions are added: how many there will be. Above `partitions`.
         var adding: Int?
+        /// The numbers of partitions that the topic had before it grew without `movingKeys`.
+        var earlierCounts: [Int] = []
 
         /// A cluster's id, which may be any text, as one word.
         static func word(_ cluster: String) -> String {
@@ -52,6 +54,7 @@ struct TopicCatalog: Sendable, Equatable {
     private static let head = "apus-topics 1"
     fileprivate static let clusterName = "cluster="
     fileprivate static let addingName = "adding="
+    fileprivate static let earlierName = "earlier="
     /// A file above this is not read.
     private static let sizeLimit = 64 << 20
 
@@ -142,7 +145,10 @@ struct TopicCatalog: Sendable, Equatable {
             let words = [line.state.rawValue, line.name, "\(line.id)", "\(line.partitions)"]
             let cluster = line.cluster.map { ["\(Self.clusterName)\($0)"] } ?? []
             let adding = line.adding.map { ["\(Self.addingName)\($0)"] } ?? []
-            return (words + line.settings.words + cluster + adding).joined(separator: " ")
+            let counts = line.earlierCounts.map { "\($0)" }.joined(separator: ",")
+            let earlier = counts.isEmpty ? [] : [Self.earlierName + counts]
+            return [words, line.settings.words, earlier, cluster, adding].joined().joined(
+                separator: " ")
         }
         return Bytes(([Self.head] + texts).map { $0 + "\n" }.joined())
     }
@@ -160,6 +166,13 @@ extension TopicCatalog.Line {
             settings: try TopicSettings(words: words[4...]),
             cluster: words[4...].last { $0.hasPrefix(TopicCatalog.clusterName) }
                 .map { String($0.dropFirst(TopicCatalog.clusterName.utf8.count)) })
+        if let word = words[4...].last(where: { $0.hasPrefix(TopicCatalog.earlierName) }) {
+            let counts = word.dropFirst(TopicCatalog.earlierName.utf8.count).split(separator: ",")
+            earlierCounts = counts.compactMap { Int($0) }.filter((1...partitions).contains)
+            guard earlierCounts.count == counts.count else {
+                throw .invalidSettings("\"\(word)\" is not a list of earlier numbers of partitions")
+            }
+        }
         if let word = words[4...].last(where: { $0.hasPrefix(TopicCatalog.addingName) }) {
             adding = Int(word.dropFirst(TopicCatalog.addingName.utf8.count))
             guard let adding, adding > partitions, LogStore.partitionCounts.contains(adding) else {

@@ -13,6 +13,8 @@ final class TopicCore: Sendable {
     private let count: Atomic<Int>
     /// Counts appends without a key, which take partitions in turn.
     private let turn = Atomic<Int>(0)
+    /// As `TopicCatalog.Line.earlierCounts`. Set before `count` grows.
+    let earlierCounts = Mutex<[Int]>([])
     private let currentSettings: Mutex<TopicSettings>
 
     init(name: String, id: TopicID, partitions: [PartitionCore?], settings: TopicSettings) {

@@ -14,6 +14,8 @@ public struct Transaction: Sendable {
         var records: [NewRecord] = []
         var expectedEnd: Int64?
         var expectedKeys: [KeyVersion] = []
+        /// Those of the expected keys whose partition the topic has chosen.
+        var routedKeys: [RecordBytes] = []
     }
 
     let store: LogStore
@@ -63,11 +65,18 @@ public struct Transaction: Sendable {
     /// - Parameter expectedEndOffset: where the partition has to end when the transaction is committed:
     ///   what the body has read there still holds. Otherwise `transaction` throws `unexpectedEndOffset`.
     ///   That holds for a partition which gets no records, too.
-    /// - Throws: `unknownTopic` for a partition of another store.
+    /// - Throws: `unknownTopic` for a partition of another store; `unexpectedEndOffset` if the transaction
+    ///   already expects another end of the partition.
     public mutating func append(
         _ records: [NewRecord], to partition: LogPartition, expectedEndOffset: Int64? = nil
     ) throws {
         let place = try place(of: partition)
+        if let second = expectedEndOffset, let first = parts[place].expectedEnd, first != second {
+            // They cannot both hold.
+            let actual = try partition.endOffset
+            throw LogStoreError.unexpectedEndOffset(
+                expected: first == actual ? second : first, actual: actual)
+        }
         parts[place].records += records
         if let expectedEndOffset { parts[place].expectedEnd = expectedEndOffset }
     }
@@ -90,7 +99,10 @@ public struct Transaction: Sendable {
     public mutating func append(
         _ records: [NewRecord], to topic: Topic, ifUnchanged version: KeyVersion
     ) throws {
-        try append(records, to: topic.partition(forKey: version.key), ifUnchanged: version)
+        let partition = try topic.partition(forKey: version.key)
+        try append(records, to: partition, ifUnchanged: version)
+        let place = try place(of: partition)
+        parts[place].routedKeys.append(version.key)
     }
 
     /// As the form for a topic, in one partition.
@@ -170,6 +182,7 @@ public struct Transaction: Sendable {
 
 extension Transaction.Part {
     fileprivate func packed() throws(LogStoreError) -> PendingTransaction.Part {
+        for key in routedKeys { try topic.requireUnmoved(key, in: partition.index) }
         let settings = topic.settings
         var batch: Bytes?
         if !records.isEmpty {
