@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// Whether the directory's disk responds and has room.
 extension LogDirectory {
-    private static let probeName = ".apus-probe"
+    static let probeName = ".apus-probe"
     /// A full disk has room again when a twentieth of it is free, or this many bytes.
     private static let enoughRoom = 64 << 20
 

@@ -196,6 +196,7 @@ extension LogStore {
     /// Reads the cursors' log, unless that has been done; makes it, when there is none and a commit
     /// is coming.
     func readyCursors(forCommit: Bool) throws(LogStoreError) {
+        if forCommit { try requireWritable() }
         if cursors.isReady(forCommit: forCommit) { return try withState { _ in } }
         try changes.withLock { (_) throws(LogStoreError) in
             try loadCursors(forCommit: forCommit)

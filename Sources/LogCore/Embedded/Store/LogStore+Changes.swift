@@ -118,11 +118,8 @@ extension LogStore {
 
     /// Makes `catalog` the store's, on disk first.
     func save(_ catalog: TopicCatalog) throws(LogStoreError) {
-        do throws(FileError) {
-            try catalog.write(in: path, world.files)
-        } catch {
-            throw LogStoreError(error)
-        }
+        try requireWritable()
+        try catalog.write(in: path, world.files)
         try withState { $0.catalog = catalog }
     }
 
@@ -142,6 +139,7 @@ extension LogStore {
     /// Housekeeping without compaction.
     func applyRetention() throws(LogStoreError) {
         try retention.withLock { (_) throws(LogStoreError) in
+            if isClusterMember { return try withState { _ in } }
             try deletePassedRecords()
             _ = directory.housekeeping(
                 now: world.clock.wall(), expiresByAge: { _ in true }, willDelete: willDelete)
@@ -184,7 +182,9 @@ extension LogStore {
         compactor.stop()
         try retention.withLock { (_) throws(LogStoreError) in
             try changes.withLock { (_) throws(LogStoreError) in
-                try transactions.close(directory)
+                // The broker's next registration needs the epoch of its own clean stop.
+                let epoch = isClusterMember ? directory.report.brokerEpoch : .none
+                try transactions.close(directory, brokerEpoch: epoch)
             }
         }
     }

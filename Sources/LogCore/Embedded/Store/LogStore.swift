@@ -24,7 +24,8 @@ internal import Synchronization
 /// works on the store's own threads and never blocks the cooperative pool, elsewhere the call blocks.
 ///
 /// The files are Kafka's, to the byte: Kafka's tools read them, and directories that Kafka or
-/// `brokerd` has written can be opened.
+/// `brokerd` has written can be opened. That of a broker in a cluster can only be read
+/// (`belongsToCluster`).
 ///
 /// A store that nobody refers to any more is left as by a crash: nothing is lost that was promised,
 /// and the next opening checks the end of each partition. `close` spares that check. Dropping the last
@@ -36,6 +37,8 @@ public final class LogStore: Sendable {
     public let recovery: Recovery
 
     let directory: LogDirectory
+    /// Nothing may change the directory's records or topics. See `ClusterMembership`.
+    let isClusterMember: Bool
     let world: World
     let disk: DiskQueue
     /// For transactions of async code, which would else wait for one another on the threads of `disk`.
@@ -63,8 +66,9 @@ public final class LogStore: Sendable {
 
     private init(
         directory: LogDirectory, world: World, disk: DiskQueue, _ options: Options,
-        _ transactions: StoreTransactions, _ state: State
+        _ transactions: StoreTransactions, _ state: State, isClusterMember: Bool
     ) {
+        self.isClusterMember = isClusterMember
         self.transactions = transactions
         cursors = CursorTable(transactions)
         path = directory.path
@@ -135,12 +139,16 @@ public final class LogStore: Sendable {
         } catch {
             throw LogStoreError(error)
         }
-        let transactions = StoreTransactions(StoreReserve(in: directory, baseBytes: reserveBytes))
-        let state = try StoreOpening(directory: directory, world: world, transactions).run()
+        let isMember = try ClusterMembership(path: path, files: world.files).isMember()
+        let transactions = StoreTransactions(
+            StoreReserve(in: directory, baseBytes: isMember ? 0 : reserveBytes))
+        let state = try StoreOpening(
+            directory: directory, world: world, transactions, isClusterMember: isMember
+        ).run()
         let store = LogStore(
             directory: directory, world: world, disk: DiskQueue(width: options.diskThreads),
             options,
-            transactions, state)
+            transactions, state, isClusterMember: isMember)
         if let interval = options.housekeepingInterval {
             Housekeeper.start(store, every: interval)
         }

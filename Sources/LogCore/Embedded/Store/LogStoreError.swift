@@ -54,6 +54,9 @@ public enum LogStoreError: Error, Sendable, Hashable {
     case keyRequired(topic: String)
     /// The store keeps no more cursor positions than `limit` in all.
     case tooManyCursors(limit: Int)
+    /// The directory is that of a broker in a cluster, so it can only be read. Nothing has changed. See
+    /// `LogStore.detach`.
+    case belongsToCluster(path: String)
 
     // MARK: What the machine did
 
@@ -108,6 +111,9 @@ extension LogStoreError: CustomStringConvertible {
             "topic \"\(topic)\" is compacted: each of its records must have a key"
         case .tooManyCursors(let limit):
             "the store has reached its limit of \(limit) cursor positions"
+        case .belongsToCluster(let path):
+            "\(path) belongs to a broker that may have replicas elsewhere, so a store can only read "
+                + "it: write through the cluster, or take it out for good with LogStore.detach"
         case .storageFull(let path): "no space is left for \(path)"
         case .incomplete(let appended, let cause):
             appended.isEmpty

@@ -3,12 +3,20 @@ internal import Synchronization
 
 /// Reconciles the catalog with the directories when a store is opened: topics that a crash left half
 /// made are made whole, and those that it left half deleted are deleted.
+///
+/// In the directory of a cluster's member it changes neither, and leaves the logs unclaimed. So retention
+/// and compaction pass them over, and the checkpoints keep the broker's high watermarks.
 struct StoreOpening {
     private let directory: LogDirectory
     private let world: World
     private let transactions: StoreTransactions
+    private let isClusterMember: Bool
 
-    init(directory: LogDirectory, world: World, _ transactions: StoreTransactions) {
+    init(
+        directory: LogDirectory, world: World, _ transactions: StoreTransactions,
+        isClusterMember: Bool
+    ) {
+        self.isClusterMember = isClusterMember
         self.directory = directory
         self.world = world
         self.transactions = transactions
@@ -55,7 +63,9 @@ struct StoreOpening {
                 partitions: Array(repeating: nil, count: line.partitions),
                 settings: line.settings)
         }
-        if catalog != stored { try save(catalog) }
+        if catalog != stored, !isClusterMember {
+            try catalog.write(in: directory.path, world.files)
+        }
         return LogStore.State(topics: topics, catalog: catalog)
     }
 
@@ -66,6 +76,7 @@ struct StoreOpening {
         _ line: TopicCatalog.Line, _ logs: [Log]
     ) throws(LogError) -> TopicCatalog.Line? {
         let others = logs.contains { $0.topicID != line.id && $0.topicID != .zero }
+        if isClusterMember { return line.state == .live && !others && !logs.isEmpty ? line : nil }
         switch line.state {
         case .deleting:
             try directory.deleteLogs(of: line)
@@ -116,8 +127,12 @@ struct StoreOpening {
         }
         let settings = line?.settings ?? TopicSettings()
         let id = line?.id ?? logs.lazy.map(\.topicID).first { $0 != .zero } ?? .zero
-        for log in logs where log.topicID != id { restore(id, to: log, settings) }
         let topic = TopicCore(name: name, id: id, partitions: partitions, settings: settings)
+        if isClusterMember {
+            for partition in topic.present { partition.refuseAppends() }
+            return topic
+        }
+        for log in logs where log.topicID != id { restore(id, to: log, settings) }
         topic.earlierCounts.withLock { $0 = line?.earlierCounts ?? [] }
         topic.use(topic.settings)
         return topic
@@ -135,14 +150,6 @@ struct StoreOpening {
             )
         } catch {
             world.log(.warn, "topic id of log \(log.topicPartition): \(error)")
-        }
-    }
-
-    private func save(_ catalog: TopicCatalog) throws(LogStoreError) {
-        do throws(FileError) {
-            try catalog.write(in: directory.path, world.files)
-        } catch {
-            throw LogStoreError(error)
         }
     }
 }

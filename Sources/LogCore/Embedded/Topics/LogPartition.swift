@@ -141,6 +141,7 @@ public struct LogPartition: Sendable {
     /// - Throws: `offsetOutOfRange` for an offset above the end; `incomplete` if the records are
     ///   deleted, and a restart may bring them back.
     public func deleteRecords(before offset: Int64) throws {
+        try topic.store.requireWritable()
         if try offset <= core.endOffset { topic.store.prepareReaders(of: core, forStart: offset) }
         try core.deleteRecords(before: offset)
         try topic.store.checkpoint()

@@ -23,6 +23,7 @@ final class PartitionCore: Sendable {
     /// Set when the topic is deleted or the store closed; calls then fail with it.
     private let end = Mutex<LogStoreError?>(nil)
     private let sealed = Atomic<Bool>(false)
+    private let isReplica = Atomic<Bool>(false)
 
     init(_ log: Log, clock: any Clock, _ transactions: StoreTransactions) {
         self.log = log
@@ -37,6 +38,12 @@ final class PartitionCore: Sendable {
         end.withLock { $0 = $0 ?? error }
         followers.wake()
         keyIndex.close()
+    }
+
+    /// Makes every append fail with `belongsToCluster`.
+    func refuseAppends() {
+        isReplica.store(true, ordering: .sequentiallyConsistent)
+        log.endAppends()
     }
 
     /// What `finish` was given; nil while the partition is in use.
@@ -64,7 +71,12 @@ final class PartitionCore: Sendable {
 
     /// The store's error for one of the log's.
     func translate(_ error: LogError) -> LogStoreError {
-        if case .closed = error, let ending { return ending }
+        if case .closed = error {
+            if let ending { return ending }
+            if isReplica.load(ordering: .sequentiallyConsistent) {
+                return .belongsToCluster(path: log.context.path)
+            }
+        }
         return LogStoreError(error, topic: topic)
     }
 

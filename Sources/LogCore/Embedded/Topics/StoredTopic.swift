@@ -63,11 +63,7 @@ package struct StoredTopic: Sendable {
             catalog[line.name]?.cluster = TopicCatalog.Line.word(clusterID)
         }
         if catalog == before { return }
-        do throws(FileError) {
-            try catalog.write(in: directory, files)
-        } catch {
-            throw LogStoreError(error)
-        }
+        try catalog.write(in: directory, files)
     }
 }
 

@@ -53,6 +53,7 @@ extension LogStore {
             try save(catalog)
             return core.earlierCounts.withLock { $0 = [] }
         }
+        try requireWritable()
         var line = try lineToGrow(core, to: count, movingKeys: movingKeys, catalog)
         // An earlier attempt has failed, and may not have been undone.
         if line.adding != nil { try undoGrowth(of: line) }

@@ -128,15 +128,17 @@ struct TopicCatalog: Sendable, Equatable {
     }
 
     /// Replaces the file. On return it is on disk.
-    func write(in directory: String, _ files: any FileSystem) throws(FileError) {
-        try files.replace(directory + "/" + Self.fileName, with: encoded)
+    ///
+    /// - Throws: `storageFull`, with the file unchanged; `io`.
+    func write(in directory: String, _ files: any FileSystem) throws(LogStoreError) {
+        var isReplaced = false
         do throws(FileError) {
+            try files.replace(directory + "/" + Self.fileName, with: encoded)
+            isReplaced = true
             try files.synchronizeDirectory(directory)
-        } catch  where error.isNoSpace {
-            // The file is replaced, so this must not pass for a write that changed nothing.
-            throw FileError(
-                operation: "\(error.operation) on a full disk", path: error.path,
-                code: FileError.badData)
+        } catch {
+            throw isReplaced
+                ? .io(path: error.path, reason: error.description) : LogStoreError(error)
         }
     }
 

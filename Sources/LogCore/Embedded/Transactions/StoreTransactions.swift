@@ -111,13 +111,13 @@ final class StoreTransactions: Sendable {
     }
 
     /// Closes the directory when the transaction that is being committed has ended.
-    func close(_ directory: LogDirectory) throws(LogStoreError) {
+    func close(_ directory: LogDirectory, brokerEpoch: BrokerEpoch) throws(LogStoreError) {
         try progress.withLock { (progress) throws(LogStoreError) in
             // What cannot be ended now is ended by the next opening.
             try? settle(&progress)
             reserve.releaseForClosing()
             do throws(LogError) {
-                try directory.close()
+                try directory.close(brokerEpoch: brokerEpoch)
             } catch {
                 throw LogStoreError(error).afterChange()
             }
