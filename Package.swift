@@ -165,6 +165,7 @@ let package = Package(
             [
                 "apus", "ApusServer", "ApusCoordination", "LogCore", "ApusWireProtocol",
                 "ApusNetworking", "ApusSecurity", "ApusRecordFormat", "ApusPrimitives",
+                "ApusClient", "ApusLogShapes",
             ]),
         tests(
             "SimulationTests",

@@ -83,6 +83,16 @@ struct SmallFilesTests {
         #expect(try fixture.connect().values("t", from: 0) == ["kept"])
     }
 
+    @Test("a directory that a store has detached is refused, with the next step")
+    func detached() throws {
+        let fixture = try filled()
+        let error = #expect(throws: (any Error).self) {
+            try fixture.restart { try write("version=detached\n", to: "\($0)/meta.properties") }
+        }
+        let told = error.map { "\($0)" } ?? ""
+        #expect(told.contains("LogStore.detach") && told.contains("remove this file"), "\(told)")
+    }
+
     @Test(
         "where nothing else tells the cluster, the start is refused with the lines to write",
         arguments: [true, false])

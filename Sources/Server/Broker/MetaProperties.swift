@@ -18,6 +18,10 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
     var description: String {
         switch self {
         case .file(let error): "\(error)"
+        case .unknownVersion(let path, "detached"):
+            "\(path) says that LogStore.detach has taken this directory out of its cluster, which it "
+                + "must not rejoin. To hand it to a new single broker, remove this file and "
+                + "__cluster_metadata-0"
         case .unknownVersion(let path, let version):
             "\(path) is of version \(version), 1 expected: a later release wrote it"
         case .otherNode(let path, let found, let expected):
