@@ -1,7 +1,7 @@
 /// A reason for which a checker accepts what it would otherwise report.
 ///
-/// `Judge` counts an excuse when the check would have failed without it. A run of seeds prints the counts, so an
-/// excuse that hides most of a check is as visible as one that is never needed.
+/// `Judge` counts an excuse when the check would have failed without it. A run of seeds prints the count of
+/// each one that applied, so an excuse that hides most of a check shows.
 package enum Excuse: String, CaseIterable, Sendable {
     // Power cuts
     case lostRecord

@@ -15,6 +15,7 @@ struct NodeShapeTests {
         of seed: UInt64, _ check: (Node, PartitionModel) async throws -> Void
     ) async throws {
         let (shape, directory) = (try LogShape(seed: seed), NodeDirectory())
+        defer { withExtendedLifetime(directory) {} }
         var settings = directory.settings
         settings["log.cleaner.enable"] = "false"
         try shape.write(to: try #require(settings["log.dirs"]), world: .posix(log: CollectedLog()))

@@ -181,7 +181,10 @@ final class StoreTransactions: Sendable {
             for transaction in group { transaction.finish(nil) }
         } catch {
             if group.count == 1 { return group[0].finish(error) }
-            if case .incomplete = error { return group.forEach { $0.finish(error) } }
+            if case .incomplete = error {
+                for transaction in group { transaction.finish(error) }
+                return
+            }
             // One of them may be to blame for all.
             for transaction in group { commit([transaction], &progress, cursors, directory) }
         }

@@ -1,0 +1,4 @@
+import ApusClient
+
+/// Stops compiling if the protocol gains a requirement without a default.
+struct Interceptor: ProducerInterceptor {}
