@@ -46,6 +46,7 @@ enum Apus {
             ("cluster", ClusterStatus.self), ("produce", ProduceCommand.self),
             ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
             ("backup", BackupCommand.self), ("restore", RestoreCommand.self),
+            ("prune", PruneCommand.self),
         ]
     }
 
@@ -142,6 +143,7 @@ enum Apus {
         Files
           backup DIRECTORY                 copies a running cluster, or what is new
           restore DIRECTORY                restores a backup, or single topics
+          prune DIRECTORY                  removes kept copies from a backup
           log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.

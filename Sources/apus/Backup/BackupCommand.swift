@@ -9,8 +9,8 @@ struct BackupCommand: ClusterCommand {
         Copies a running cluster: topics, settings, ACLs, quotas, committed records and
         group offsets. Every transaction is in the backup as a whole or not at all.
         Run it again to copy what is new. Deleted topics stay in the backup as kept
-        copies until you prune them. If it fails or is killed, the directory still
-        holds the last backup. --timeout applies to each request.
+        copies until apus prune removes them. If it fails or is killed, the directory
+        still holds the last backup. --timeout applies to each request.
 
           -t, --topic TOPIC       only this topic; may be a glob pattern, and repeated
           --exclude-topic TOPIC   leaves this topic out; likewise
@@ -18,26 +18,20 @@ struct BackupCommand: ClusterCommand {
           --accept-loss           goes on although the cluster has lost its history,
                                   and keeps a copy of the last backup
           --transaction-wait T    how long to wait for an open transaction; default 16m
-          --prune N               only removes kept copy N; may be repeated
-          --prune-older-than T    only removes the copies that were kept for that long.
-                                  With --topic, both remove only that topic from them
 
           $ apus backup /mnt/backups/kafka
-          $ apus backup /mnt/backups/kafka --prune-older-than 30d
 
         """
 
     static let options =
         [Option("--full"), Option("--accept-loss"), Option("--transaction-wait", "T")]
-        + TopicChoice.options + BackupPruning.options
+        + TopicChoice.options
 
     private let path: String
     private let request: BackupRun.Request
-    private let pruning: BackupPruning?
 
     init(_ options: Options) throws(UsageError) {
         path = try options.directory()
-        pruning = try BackupPruning(options)
         request = BackupRun.Request(
             topics: TopicChoice(options), isFull: options.has("--full"),
             acceptsLoss: options.has("--accept-loss"),
@@ -47,10 +41,6 @@ struct BackupCommand: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         do {
-            if let pruning {
-                try pruning.run(in: path, session)
-                return .success
-            }
             let directory = try ClusterBackupDirectory(writing: path, session.shell.files)
             defer { withExtendedLifetime(directory) {} }
             let (backup, copied) = try await BackupRun.run(into: directory, request, session)

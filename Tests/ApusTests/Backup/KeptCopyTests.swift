@@ -52,6 +52,17 @@ internal import Testing
         #expect(await target("acl list") == acls)
     }
 
+    @Test("a kept topic does not bring an older version of another one with it")
+    func mixedSources() async throws {
+        await source("backup \(path)")
+        let target = try Desk.forBackups()
+        let mixed = await target.run("restore \(path) --topic again --topic gone")
+        #expect(mixed.code == .failed && mixed.errors.contains("gone is only in a kept copy"))
+        for name in ["again", "gone"] { await target("restore \(path) --topic \(name)") }
+        #expect(await target("consume again") == ["new"])
+        #expect(await target("consume gone") == ["1", "2", "3"])
+    }
+
     @Test("pruning removes only the copies that it names, and their numbers are not used again")
     func pruning() async throws {
         await source("backup \(path)")
@@ -59,18 +70,18 @@ internal import Testing
         await source("backup \(path)")
         source.broker.stop()
         let before = try contents(of: path)
-        let unknown = await source.run("backup \(path) --prune 1 --prune 3")
+        let unknown = await source.run("prune \(path) --kept 1 --kept 3")
         #expect(unknown.code == .failed && unknown.errors.contains("no kept copy 3"))
-        await source("backup \(path) --prune-older-than 1d")
-        #expect(await source.run("backup \(path) --prune 1 --full").code == .usage)
-        #expect(await source.run("backup \(path)/typo --prune 1").code == .failed)
+        await source("prune \(path) --older-than 1d")
+        #expect(await source.run("prune \(path)").code == .usage)
+        #expect(await source.run("prune \(path)/typo --kept 1").code == .failed)
         #expect(try contents(of: path) == before)
 
-        #expect(await source("backup \(path) --prune 1").first?.hasPrefix("1 copy pruned") == true)
+        #expect(await source("prune \(path) --kept 1").first?.hasPrefix("1 copy pruned") == true)
         #expect(try await listed(path) == ["stays", "2 again"])
         #expect(try contents(of: path).count < before.count)
         #expect(try await checkedRecords(in: path, "--kept", "2") == 1)
-        await source("backup \(path) --prune-older-than 1ms")
+        await source("prune \(path) --older-than 1ms")
         #expect(try await listed(path) == ["stays"])
         #expect(try await checkedRecords(in: path) == 1)
         let directory = try ClusterBackupDirectory(reading: path, PosixFileSystem())
@@ -80,11 +91,12 @@ internal import Testing
 
     @Test("a backup or a prune that stops at any change to the disk leaves both manifests usable")
     func interrupted() async throws {
-        for flags in ["", "--prune 1"] {
+        for flags in ["", "--kept 1"] {
             for limit in 0... {
                 let copy = try Place(copying: path)
                 let files = FailingFiles { $0.count { !$0.hasPrefix("read") } > limit }
-                _ = await source.run("backup \(copy.path) \(flags)", files: files)
+                _ = await source.run(
+                    "\(flags.isEmpty ? "backup" : "prune") \(copy.path) \(flags)", files: files)
                 for name in ["apus-cluster-backup", "apus-cluster-backup.copy"] {
                     let damaged = try Place(copying: copy.path)
                     try damaged.cut(name, to: 0)

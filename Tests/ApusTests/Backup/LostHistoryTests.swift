@@ -124,7 +124,7 @@ internal import Testing
             await earlier("produce a", input: "more\n")
             await earlier("backup \(path) --accept-loss")
             #expect(try await checkedRecords(in: path, "--kept", "1") == 1)
-            await earlier("backup \(path) --prune 1")
+            await earlier("prune \(path) --kept 1")
             #expect(try await checkedRecords(in: path) == 2)
         }
     }

@@ -36,9 +36,9 @@ internal import Testing
         await desk("topic delete log-b --execute")
         for _ in 0..<2 { await desk("backup \(path) --topic log-b") }
 
-        await desk("backup \(path) --prune 1 --topic log-*")
+        await desk("prune \(path) --kept 1 --topic log-*")
         #expect(try await listed(path) == ["1 orders", "2 log-b"])
-        #expect(await desk.run("backup \(path) --prune 1 --topic log-a").code == .failed)
+        #expect(await desk.run("prune \(path) --kept 1 --topic log-a").code == .failed)
         #expect(try await checkedRecords(in: path, "--topic", "orders") == 3)
     }
 

@@ -67,10 +67,24 @@ struct RestoreChoice {
         return part
     }
 
-    /// Without `--kept`, the newest copy stands in if the latest backup lacks a topic that is named.
+    /// Without `--kept`, the newest copy stands in if the latest backup has none of the topics that are named.
     private func keptCopy(in manifest: ClusterBackup) throws -> KeptCopy? {
         if let kept { return try manifest.keptCopy(kept) }
-        if topics.unmatched(among: manifest.userTopics.map(\.name)) == nil { return nil }
-        return manifest.kept.last { topics.unmatched(among: $0.topicNames) == nil }
+        let latest = manifest.userTopics.map(\.name)
+        guard let missing = topics.unmatched(among: latest) else { return nil }
+        if !latest.contains(where: topics.contains),
+            let copy = manifest.kept.last(where: { $0.topicNames.contains(where: topics.contains) }
+            ),
+            topics.unmatched(among: copy.topicNames) == nil
+        {
+            return copy
+        }
+        // Any one source would give an older topic than the user has of that name, or none.
+        if topics.unmatched(among: latest + manifest.kept.flatMap(\.topicNames)) == nil {
+            throw BackupFailure(
+                "\(missing) is only in a kept copy, and the newest records of the named topics are in "
+                    + "different places; restore one topic at a time, or choose a copy with --kept")
+        }
+        return nil
     }
 }

@@ -91,7 +91,8 @@ struct ClusterBackupDirectory: Sendable {
         for path in manifestPaths {
             do {
                 guard try files.attributes(path) != nil else {
-                    problem = "\(path) is missing"
+                    // Earlier releases wrote no second manifest.
+                    if path == manifestPaths[0] { problem = "\(path) is missing" }
                     continue
                 }
                 let backup = try ClusterBackup(
@@ -160,7 +161,7 @@ struct ClusterBackupDirectory: Sendable {
         let bytes = backup.encoded()
         guard bytes.count <= Self.manifestLimit else {
             throw BackupFailure(
-                "the manifest would be larger than 1 GiB; remove kept copies with --prune")
+                "the manifest would be larger than 1 GiB; remove kept copies with apus prune")
         }
         for file in manifestPaths { try files.replaceDurably(file, with: bytes, directory: path) }
     }

@@ -1,35 +1,69 @@
 internal import ApusClient
 internal import ApusPrimitives
 
-/// `apus backup --prune`: removes kept copies, or topics from them, without asking the cluster for anything.
+/// `apus prune`: removes kept copies, or topics from them, without asking the cluster for anything.
 ///
 /// The manifest is committed before any file is removed, so an interrupted run leaves each copy whole
 /// or gone. The next backup or prune frees the space.
-struct BackupPruning {
-    static let options = [Option("--prune", "N", repeats: true), Option("--prune-older-than", "T")]
+///
+/// It is not a flag of `apus backup`, so that a scheduled backup cannot turn into one that only prunes.
+struct PruneCommand: ClusterCommand {
+    static let help = """
+        usage: apus prune DIRECTORY [OPTION]...
 
+        Removes kept copies from a backup, and frees their space. It never changes the
+        latest backup, and needs no cluster. apus restore --list shows the copies.
+
+          --kept N                removes kept copy N; may be repeated
+          --older-than T          removes the copies that were kept for that long
+          -t, --topic TOPIC       removes only this topic from them; may be a glob
+                                  pattern, and repeated
+          --exclude-topic TOPIC   leaves this topic in them; likewise
+
+          $ apus prune /mnt/backups/kafka --older-than 30d
+
+        """
+
+    static let options =
+        [Option("--kept", "N", repeats: true), Option("--older-than", "T")] + TopicChoice.options
+
+    private let path: String
     private let topics: TopicChoice
     private let numbers: [UInt32]
     /// In milliseconds.
     private let age: Int64?
 
-    /// nil if the command line does not ask for pruning.
-    init?(_ options: Options) throws(UsageError) {
-        for name in Self.options.map(\.name) {
-            try options.refuse(name, with: "--full", "--accept-loss", "--transaction-wait")
-        }
+    init(_ options: Options) throws(UsageError) {
+        path = try options.directory()
         topics = TopicChoice(options)
-        age = try options.timeSpan("--prune-older-than")
-        numbers = try options.texts("--prune").map { text throws(UsageError) in
+        age = try options.timeSpan("--older-than")
+        numbers = try options.texts("--kept").map { text throws(UsageError) in
             guard let number = UInt32(text) else {
-                throw UsageError(reason: "--prune \(text): the number of a kept copy expected")
+                throw UsageError(reason: "--kept \(text): the number of a kept copy expected")
             }
             return number
         }
-        if numbers.isEmpty, age == nil { return nil }
+        if numbers.isEmpty, age == nil {
+            throw UsageError(reason: "which copies? Give --kept or --older-than")
+        }
     }
 
-    func run(in path: String, _ session: ClusterSession) throws {
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        do {
+            try prune(session)
+            return .success
+        } catch let error as FileError {
+            session.note("\(error)")
+            if error.isNoSpace {
+                session.note(
+                    "pruning writes a new manifest first. Move one file of \(path)/records to another "
+                        + "disk, prune, and move it back")
+            }
+            return .io
+        }
+    }
+
+    private func prune(_ session: ClusterSession) throws {
         let directory = try ClusterBackupDirectory(pruning: path, session.shell.files)
         defer { withExtendedLifetime(directory) {} }
         var backup = try directory.completeManifest(note: session.note)
