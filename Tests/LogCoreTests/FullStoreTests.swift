@@ -68,6 +68,34 @@ struct FullStoreTests {
         #expect(try topic.append(value).offset == 20)
     }
 
+    @Test("an outbox that transactions have filled drains from its active segment")
+    func transactionalOutbox() throws {
+        var settings = TopicSettings()
+        settings.deletesAfterCursors = ["c"]
+        let store = try rig.open()
+        let topic = try store.createTopic("t", settings: settings)
+        for _ in 0..<20 { try store.transaction { try $0.append(value, to: topic) } }
+        rig.disk.fill()
+        #expect(storeError { try topic.append(value) }?.isStorageFull == true)
+        // After the last record, at its marker.
+        try store.cursor(named: "c").commit(39, in: topic.partition(0))
+        try store.runHousekeeping()
+        #expect(try topic.append(value).offset == 40)
+    }
+
+    @Test("deleting all records of a compacted topic frees its active segment")
+    func compacted() throws {
+        var settings = TopicSettings()
+        settings.cleanup = .compact
+        let topic = try rig.open().createTopic("t", settings: settings)
+        for _ in 0..<20 { try topic.append(value, key: "k") }
+        rig.disk.fill()
+        #expect(storeError { try topic.append(value, key: "k") }?.isStorageFull == true)
+        try topic.partition(0).deleteRecords(before: 20)
+        try topic.store.runHousekeeping()
+        #expect(try topic.append(value, key: "k").offset == 20)
+    }
+
     @Test("after a kill it opens, is backed up, and deleting a topic makes room at once")
     func restart() throws {
         _ = try filled { $0.segmentBytes = 2048 }

@@ -59,11 +59,11 @@ extension LogContents {
             // An empty active segment is where the log goes on.
             if isLast, size == 0 { break }
             // A follower's active segment never expires, so it goes once the start has passed it.
-            let isBelowStart = end(ofSegment: doomed) <= startOffset
-            var isDoomed = (!isLast || !byAge) && isBelowStart
+            // On a full disk no append can close the active segment, so the same holds there.
+            var isDoomed =
+                end(ofSegment: doomed) <= startOffset
+                && (!isLast || !byAge || context.isFull.load(ordering: .relaxed))
             if configuration.cleanup.contains(.delete) {
-                // On a full disk no append can close the active segment.
-                isDoomed = isDoomed || (isBelowStart && context.isFull.load(ordering: .relaxed))
                 isDoomed = isDoomed || (bySize && excess >= size)
                 if !isDoomed, byAge { isDoomed = try isExpired(doomed, now: now, configuration) }
             }

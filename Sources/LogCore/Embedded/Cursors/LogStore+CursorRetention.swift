@@ -26,6 +26,12 @@ extension LogStore {
         if topics.isEmpty { return }
         do throws(LogStoreError) {
             try readyCursors(forCommit: false)
+            for partition in topics.flatMap(\.present)
+            where partition.transactions.reserve.isShortOfSpace {
+                // A cursor that rests on the last marker would keep the whole active segment.
+                guard let (gap, _) = try? partition.gap(before: .max) else { continue }
+                try? cursors.advance(over: gap, in: partition)
+            }
             // A position that a power cut could take back must not delete anything.
             let durable = Self.byTopic(try cursors.durablePositions())
             // Without the lock, because it reads. No cursor is below these offsets, but other readers may be.

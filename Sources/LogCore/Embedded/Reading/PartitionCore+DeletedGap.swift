@@ -9,15 +9,27 @@ extension PartitionCore {
     /// Notes the offsets between the last record below `newStart` and `newStart`, and returns them. Blocks.
     @discardableResult
     func noteGap(before newStart: Int64) throws(LogStoreError) -> Range<Int64> {
-        let (start, end) = (try startOffset, min(newStart, try stableEnd))
-        guard end > start else { return end..<end }
-        var puller = BackwardPuller(self, before: end, expected: 1)
-        let last = try puller.pull().last
+        let (found, isFromStart) = try gap(before: newStart)
+        if found.isEmpty, isFromStart { return found }
         return deletedGap.withLock { gap in
-            let isContinued = gap.lowerBound <= start && start <= gap.upperBound
-            let first = last.map { $0.offset + 1 } ?? (isContinued ? gap.lowerBound : start)
-            gap = first..<end
+            let start = found.lowerBound
+            let isContinued = isFromStart && gap.lowerBound <= start && start <= gap.upperBound
+            gap = (isContinued ? gap.lowerBound : start)..<found.upperBound
             return gap
+        }
+    }
+
+    /// The offsets between the last record below `offset` and `offset`. Blocks.
+    ///
+    /// - Returns: also whether the partition has no such record, so that they begin at its start.
+    func gap(before offset: Int64) throws(LogStoreError) -> (Range<Int64>, isFromStart: Bool) {
+        while true {
+            let (start, end) = (try startOffset, min(offset, try stableEnd))
+            guard end > start else { return (end..<end, true) }
+            var puller = BackwardPuller(self, before: end, expected: 1)
+            if let last = try puller.pull().last { return (last.offset + 1..<end, false) }
+            // Another deletion may have hidden the records from this read.
+            if try startOffset == start { return (start..<end, true) }
         }
     }
 

@@ -133,7 +133,7 @@ final class StoreReserve: Sendable {
         return min(baseBytes + logs * Self.bytesPerLog, Self.limit, total / 8)
     }
 
-    private var isShortOfSpace: Bool {
+    var isShortOfSpace: Bool {
         owned?.isFull == true || (baseBytes > 0 && capacity?.free ?? .max < fullSize)
     }
 
