@@ -91,8 +91,8 @@ struct ClusterBackupDirectory: Sendable {
         for path in manifestPaths {
             do {
                 guard try files.attributes(path) != nil else {
-                    // Earlier releases wrote no second manifest.
-                    if path == manifestPaths[0] { problem = "\(path) is missing" }
+                    let reason = path == manifestPaths[0] ? "" : " (earlier releases wrote none)"
+                    problem = "\(path) is missing\(reason)"
                     continue
                 }
                 let backup = try ClusterBackup(
