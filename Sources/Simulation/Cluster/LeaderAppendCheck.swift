@@ -4,9 +4,10 @@ internal import ApusPrimitives
 /// Checks that a node appends no batch of an earlier leader epoch once it has published that it leads.
 ///
 /// Such a batch is a former leader's, and was copied after the node had stopped following. Readers would rarely
-/// notice, because the followers truncate and fetch again. So this check watches the disk.
+/// notice, because the followers truncate and fetch again. So this check watches the disk. A repair writes
+/// old batches too, but over bytes that are already there.
 ///
-/// Inputs: each write to a segment of the topic, and each node's metadata between two steps of the agenda.
+/// Inputs: each append to a segment of the topic, and each node's metadata between two steps of the agenda.
 ///
 /// `@unchecked Sendable`: the thread that runs the agenda and those of its processes take turns.
 final class LeaderAppendCheck: @unchecked Sendable {
@@ -27,7 +28,7 @@ final class LeaderAppendCheck: @unchecked Sendable {
     init(of topic: String, in scene: ClusterScene) {
         (self.topic, judge, nodes) = (topic, scene.judge, scene.nodes)
         for node in nodes {
-            node.whenWriting = { [weak self, id = node.id] in self?.check($1, to: $0, on: id) }
+            node.whenAppending = { [weak self, id = node.id] in self?.check($1, to: $0, on: id) }
         }
         scene.afterEachStep = { [weak self] in self?.readMetadata() }
     }

@@ -85,7 +85,7 @@ final class SimulatedNode: @unchecked Sendable {
     var whenGivenUp: @Sendable () -> Void = {}
     /// These observe the disk of each process that starts from now on.
     var whenDiscarding: Discard.Observer?
-    var whenWriting: SimulatedDisk.WriteObserver?
+    var whenAppending: SimulatedDisk.AppendObserver?
 
     /// What it knows of the cluster; nil if it was never up.
     var image: MetadataImage? {
@@ -196,7 +196,7 @@ final class SimulatedNode: @unchecked Sendable {
             content, seed: seed &+ runs, clock: agenda.clock, costs: .machine,
             willCall: { interleaving?.willCallDisk() })
         disk.observeDiscards(whenDiscarding)
-        disk.observeWrites(whenWriting)
+        disk.observeAppends(whenAppending)
         let lifetime = Lifetime(interleavedBy: interleaving)
         let background = SimulatedBackground(agenda: agenda, lifetime: lifetime)
         let network = SimulatedNetwork(

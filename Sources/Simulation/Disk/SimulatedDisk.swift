@@ -16,7 +16,7 @@ package final class SimulatedDisk: FileSystem {
         var refusedForRoom = 0
         var locks: Set<String> = []
         var whenDiscarding: Discard.Observer?
-        var whenWriting: WriteObserver?
+        var whenAppending: AppendObserver?
         /// By file, where its last write began, if that write failed.
         var failedWrites: [Int: Int] = [:]
         let defects: DiskDefects
@@ -26,8 +26,8 @@ package final class SimulatedDisk: FileSystem {
         let observe: (@Sendable (DiskState) -> Void)?
     }
 
-    /// Gets the path with which a file was opened, and bytes that are written to it. It must not call the disk.
-    typealias WriteObserver = @Sendable (String, Bytes) -> Void
+    /// Gets the path with which a file was opened, and bytes that are written at its end. It must not call the disk.
+    typealias AppendObserver = @Sendable (String, Bytes) -> Void
 
     /// No file grows beyond it: the disk is full then.
     static let fileSizeLimit = 64 << 20
@@ -73,7 +73,9 @@ package final class SimulatedDisk: FileSystem {
         core.withLock { $0.whenDiscarding = observer }
     }
 
-    func observeWrites(_ observer: WriteObserver?) { core.withLock { $0.whenWriting = observer } }
+    func observeAppends(_ observer: AppendObserver?) {
+        core.withLock { $0.whenAppending = observer }
+    }
 
     /// How many writes did not fit into `faults.capacity`.
     package var refusedForRoom: Int { core.withLock { $0.refusedForRoom } }

@@ -60,7 +60,9 @@ final class SimulatedFile: File {
             try Self.check(position, bytes.count)
             try core.begin("write \(bytes.count) bytes at \(position)", path)
             core.spendWrite(of: bytes.count)
-            core.whenWriting?(path, bytes)
+            if position >= core.state.files[id]?.current.size ?? 0 {
+                core.whenAppending?(path, bytes)
+            }
             let (count, code) = core.fate(ofWrite: bytes.count, at: position, file: id)
             if count > 0 {
                 core.state.touch(file: id, core.now)

@@ -1,6 +1,7 @@
 internal import ApusPrimitives
 internal import ApusSimulation
 internal import Dispatch
+internal import Glibc
 internal import Synchronization
 
 /// Runs the log's simulations on all cores. What a failure's first line says repeats it.
@@ -56,6 +57,8 @@ struct LogCommand {
         let rate = Int64(count) * 1000 / milliseconds
         let verdict = failures == 0 ? "all legal" : "\(failures) failed"
         print("\(what) in \(milliseconds) ms, \(rate) a second: \(verdict)")
+        // Whoever reads a pipe sees each schedule as it ends.
+        fflush(nil)
     }
 
     // MARK: Schedules
