@@ -100,8 +100,12 @@ struct LogCommand {
             return false
         }
         let trials = Atomic<Int>(0)
+        let limit = options.endLimit
         let failures = Self.failures(of: cuts.count) { index in
-            for survival in Survival.all(of: cuts[index].disk.unsynced) {
+            let all = Survival.all(of: cuts[index].disk.unsynced)
+            // Spread over all choices, and moved on by one from cut to cut.
+            let count = min(all.count, limit)
+            for survival in (0..<count).map({ all[(index + $0 * all.count / count) % all.count] }) {
                 trials.add(1, ordering: .relaxed)
                 do throws(Violation) {
                     try schedule.trial(cuts[index], survival)

@@ -16,10 +16,12 @@ struct LogOptions {
     private(set) var task = Job.schedules(nil)
     private(set) var plan = SeedPlan()
     private(set) var traces = false
+    /// The most choices of what survives that a schedule tries at one cut.
+    private(set) var endLimit = Int.max
 
     static let usage = """
         simulate log --seeds A..B [--limit SECONDS] | --seed N [--trace]
-               simulate log --schedules | --schedule NAME [--cut K [--trace]] | --list
+               simulate log --schedules | --schedule NAME [--ends N] [--cut K [--trace]] | --list
                simulate log --model [--minutes M | --seconds S] [--seed N]
         """
 
@@ -40,6 +42,11 @@ struct LogOptions {
             case "--model": isModel = true
             case "--minutes": seconds = try Self.duration(word, words.popFirst(), unit: 60)
             case "--seconds": seconds = try Self.duration(word, words.popFirst(), unit: 1)
+            case "--ends":
+                endLimit = try OptionValue.number(word, words.popFirst())
+                if endLimit < 1 {
+                    throw InvalidOption(description: "--ends takes a number above 0")
+                }
             case "--cut": cut = try OptionValue.number(word, words.popFirst())
             default:
                 guard try plan.take(word, &words) else {
