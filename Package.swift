@@ -64,8 +64,11 @@ let package = Package(
         module("RecordFormat", ["ApusPrimitives", "CApusZstd", "CApusLZ4"]),
         module("Codecs", ["ApusPrimitives"]),
         module("JSON", ["ApusCodecs"]),
+        module("LogEngine", ["ApusRecordFormat", "ApusPrimitives"]),
+        module("LogInspection", ["ApusLogEngine"]),
         .target(
-            name: "LogCore", dependencies: ["ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
+            name: "LogCore",
+            dependencies: ["ApusLogEngine", "ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Balancing", ["ApusPrimitives"]),
@@ -85,11 +88,11 @@ let package = Package(
         module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
-        module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "LogCore"]),
-        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "LogCore"]),
+        module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
+        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusLogEngine"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
-        module("Server", ["ApusMetrics", "ApusConsole"]),
+        module("Server", ["ApusMetrics", "ApusConsole", "LogCore"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(
@@ -112,7 +115,8 @@ let package = Package(
         executable(
             "apus",
             [
-                "ApusClient", "ApusSecurity", "LogCore", "ApusWireProtocol", "ApusRecordFormat",
+                "ApusClient", "ApusSecurity", "ApusLogInspection", "ApusWireProtocol",
+                "ApusRecordFormat",
                 "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
@@ -142,7 +146,10 @@ let package = Package(
             path: "Tests/LogShapes", swiftSettings: settings),
         tests(
             "LogCoreTests",
-            ["ApusLogShapes", "LogCore", "ApusJSON", "ApusRecordFormat", "ApusPrimitives"]),
+            [
+                "ApusLogShapes", "LogCore", "ApusLogInspection", "ApusJSON", "ApusRecordFormat",
+                "ApusPrimitives",
+            ]),
         tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Glibc
-internal import LogCore
 internal import Synchronization
 
 /// Appends that return when they are on disk, by writers that each have a partition of their own,

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Glibc
-internal import LogCore
 
 /// Ready batches appended to one log in this process, beside CRC and a bare write of the same
 /// bytes.

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Glibc
-internal import LogCore
 
 /// A directory of many partitions: opening it after a clean stop, what one partition more costs in
 /// memory and descriptors, and closing it.

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Glibc
-internal import LogCore
 
 /// Opening a directory whose owner was killed: every byte after the recovery points is checked,
 /// beside reading the same files and computing their CRC in one thread.

@@ -1,7 +1,7 @@
 internal import ApusBrokerHarness
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import Foundation
-internal import LogCore
 internal import Testing
 
 @testable internal import apus

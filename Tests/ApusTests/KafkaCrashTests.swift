@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Foundation
-internal import LogCore
 internal import Testing
 
 @testable internal import apus

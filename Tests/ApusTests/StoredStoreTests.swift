@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusTestSupport
 internal import Foundation
 internal import LogCore

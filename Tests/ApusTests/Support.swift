@@ -1,10 +1,10 @@
 internal import ApusBrokerHarness
 internal import ApusClient
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusTestSupport
 internal import Foundation
-internal import LogCore
 internal import Testing
 
 @testable internal import apus

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("A store that nobody refers to")

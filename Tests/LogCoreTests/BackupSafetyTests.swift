@@ -4,6 +4,7 @@ import Glibc
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("What a backup keeps, refuses and shows to a reader")

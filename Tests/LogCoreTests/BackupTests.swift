@@ -3,6 +3,7 @@ import ApusTestSupport
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 /// The values of all topics, by partition, and the positions of all cursors.

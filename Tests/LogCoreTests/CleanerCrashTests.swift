@@ -3,6 +3,7 @@ import ApusRecordFormat
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 /// The process dies at any step of a round; what is opened next is legal and loses nothing.
@@ -139,7 +140,8 @@ import Testing
         let report = try #require(try log.clean(at: scene.now))
         #expect(try log.recoveryPoint >= report.end && report.end > .zero)
         for kind in [OffsetCheckpoint.recoveryPoint, .highWatermark] {
-            let stored = try kind.read(in: scene.path, directory.context)[scene.partition]
+            let file = try OffsetCheckpointFile(reading: kind, in: scene.path, directory.context)
+            let stored = file[scene.partition]
             #expect(try #require(stored) >= report.end, "\(kind)")
         }
     }

@@ -3,7 +3,7 @@ import ApusRecordFormat
 import Synchronization
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 /// Which log is cleaned and when, and what happens to a log meanwhile.
 @Suite struct CleanerDirectoryTests {
@@ -186,7 +186,7 @@ import Testing
         let (_, log) = try filled(scene)
         let now = scene.now
         let failures = SharedCounter()
-        let report = try log.clean(
+        let report = try LogCleaner(log).clean(
             interrupting {
                 do {
                     for number in 0..<20 { try log.put(("late", "\(number)"), at: now) }
@@ -205,7 +205,7 @@ import Testing
         do { try filled(scene).0.close() }
         let directory = try scene.open()
         let log = try #require(directory.log(scene.partition))
-        let report = try log.clean(
+        let report = try LogCleaner(log).clean(
             interrupting {
                 try? log.closeIfUnchanged { (_, _) throws(LogError) in Timestamp(.max) }
             }, now: scene.now)
@@ -221,7 +221,7 @@ import Testing
         let before = try log.entries()
         let now = scene.now
         let error = logError {
-            try log.clean(interrupting { try? log.truncate(to: Offset(7)) }, now: now)
+            try LogCleaner(log).clean(interrupting { try? log.truncate(to: Offset(7)) }, now: now)
         }
         guard case .cleaningAbandoned = error else {
             Issue.record("thrown: \(error as Any)")
@@ -241,7 +241,7 @@ import Testing
         let (directory, log) = try filled(scene)
         let now = scene.now
         let error = logError {
-            try log.clean(
+            try LogCleaner(log).clean(
                 interrupting {
                     log.configuration.retentionBytes = 0
                     _ = try? log.applyRetention(now: now)
@@ -268,7 +268,7 @@ import Testing
         let looks = SharedCounter()
         var resources = resources
         resources.isCancelled = { looks.next() > 20 }
-        #expect(throws: LogError.self) { try log.clean(resources, now: scene.now) }
+        #expect(throws: LogError.self) { try LogCleaner(log).clean(resources, now: scene.now) }
         #expect(try log.entries() == before)
         #expect(log.cleanedUpTo == nil)
         #expect(try scene.names().allSatisfy { !$0.hasSuffix("cleaned") })

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Testing
 
 /// What a compacted log must hold, kept in plain arrays: the rules of compaction applied to whole

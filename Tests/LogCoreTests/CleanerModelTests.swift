@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Testing
 
 /// Random appends, transactions, rounds with small maps, restarts: the log must hold what the model

@@ -3,7 +3,7 @@ import ApusRecordFormat
 import Synchronization
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 /// The parts of cleaning that decide without files.
 @Suite struct CleanerPartsTests {

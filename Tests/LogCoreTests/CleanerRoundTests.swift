@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Testing
 
 /// One round after another on one log, in real files.
@@ -288,7 +288,7 @@ import Testing
             var resources = CleaningResources()
             resources.hasLaggingReplica = { _ in lags }
             try log.rollByFilling(at: scene.now)
-            try log.clean(resources, now: scene.now)
+            try LogCleaner(log).clean(resources, now: scene.now)
             let hasHorizon = try log.batches()[0].header.deleteHorizon != nil
             states.append(try log.entries()[0] + (hasHorizon ? ", horizon" : ""))
             scene.clock.advance(by: 20_000)

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Synchronization
 import Testing
 
@@ -122,7 +122,7 @@ extension Log {
         resources.mapLoadFactor = 0.5
         resources.mapBytes = (keys * 2) * 24
         resources.bufferBytes = 256
-        return try clean(resources, now: now)
+        return try LogCleaner(self).clean(resources, now: now)
     }
 }
 

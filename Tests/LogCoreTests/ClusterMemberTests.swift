@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import LogCore
@@ -23,7 +24,8 @@ struct ClusterMemberTests {
         log.highWatermark = Offset(1)
         if let brokers {
             let metadata = try directory.createLog(
-                TopicPartition(topic: RootState.metadataTopic, partition: PartitionIndex(0)),
+                TopicPartition(
+                    topic: PartitionDirectoryName.metadataTopic, partition: PartitionIndex(0)),
                 topicID: TopicID(high: 0, low: 1), configuration: LogConfiguration())
             for broker in brokers {
                 var builder = RecordBatchBuilder()

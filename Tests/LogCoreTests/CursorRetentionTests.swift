@@ -2,6 +2,7 @@ import ApusPrimitives
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Retention that follows the cursors")

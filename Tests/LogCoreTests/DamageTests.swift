@@ -2,7 +2,8 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
+@testable import ApusLogInspection
 
 /// Files on disk are bytes from outside: whatever is in them, opening and reading answers or
 /// throws.

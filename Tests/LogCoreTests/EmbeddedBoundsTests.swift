@@ -1,6 +1,7 @@
 import ApusPrimitives
 import Testing
 
+@testable import ApusLogEngine
 @testable import ApusRecordFormat
 @testable import LogCore
 

@@ -1,6 +1,7 @@
 import ApusPrimitives
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("What a store finds when it is opened")

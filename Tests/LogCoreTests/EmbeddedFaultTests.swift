@@ -3,6 +3,7 @@ import ApusTestSupport
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("A store on a disk that fails")
@@ -139,10 +140,10 @@ struct EmbeddedFaultTests {
     func compactionDuringSearch() throws {
         let store = try open()
         var settings = TopicSettings.compacted
-        settings.segmentBytes = RecordPuller.chunkBytes + 4096
+        settings.segmentBytes = StoreLog.chunkBytes + 4096
         let topic = try store.createTopic("t", settings: settings)
         // It fills a chunk, so the search does not read on into newer records.
-        let large = RecordBytes([UInt8](repeating: 0x78, count: RecordPuller.chunkBytes))
+        let large = RecordBytes([UInt8](repeating: 0x78, count: StoreLog.chunkBytes))
         try topic.append(large, key: "tea")
         let (log, faults) = (try topic.partition(0).core.log, scene.faults)
         faults.plan.withLock {

@@ -2,6 +2,7 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Records that are lent")

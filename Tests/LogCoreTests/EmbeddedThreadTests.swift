@@ -4,6 +4,7 @@ import Dispatch
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("What works beside what in a store")

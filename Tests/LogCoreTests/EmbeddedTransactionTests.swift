@@ -3,6 +3,7 @@ import Dispatch
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Transactions of a store")
@@ -190,7 +191,7 @@ struct EmbeddedTransactionTests {
             await onThread { gate.waitUntilReached() }
             for number in 1..<40 { add(number) }
             await onThread {
-                wait { store.transactions.waitingCount == 39 }
+                wait { store.committer.waitingCount == 39 }
                 gate.open()
             }
             try await tasks.waitForAll()
@@ -215,7 +216,8 @@ struct EmbeddedTransactionTests {
         await onThread {
             gate.waitUntilReached()
             #expect(throws: LogError.self) {
-                try log.append(batch(["x"]), leaderEpoch: .zero, now: now, standingAside: true)
+                try log.append(
+                    batch(["x"]), leaderEpoch: .zero, now: now, yieldingTo: .embeddedStore)
             }
             gate.open()
         }

@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
 import LogCore
@@ -126,19 +127,27 @@ struct FullStoreTests {
         #expect(try store.createTopic("t").append(value).offset == 0)
     }
 
-    @Test("cursor commits leave enough of the reserve to delete a topic")
-    func reserveIsShared() throws {
-        let topic = try filled()
-        let (cursor, partition) = (try topic.store.cursor(named: "c"), try topic.partition(0))
-        var commits: Int64 = 0
-        let error = storeError {
-            while commits < 1000 {
-                try cursor.reset(to: .offset(commits % 2), in: partition)
-                commits += 1
+    @Test(
+        "a cursor can be committed for each record, which leaves enough of the reserve to delete a topic",
+        arguments: [false, true])
+    func reserveIsShared(inTransactions: Bool) throws {
+        let topic = try rig.open().createTopic("t")
+        try topic.append((0..<1000).map { _ in NewRecord("x") }, durability: .synced)
+        let (store, partition) = (topic.store, try topic.partition(0))
+        let cursor = try store.cursor(named: "c")
+        rig.disk.fill()
+        for record in try partition.read(from: .earliest) {
+            if inTransactions {
+                try store.transaction { try $0.commit(cursor, after: [record], in: topic) }
+            } else {
+                try cursor.commit(after: [record], in: topic)
             }
         }
-        #expect(error?.isStorageFull == true && commits > 50)
-        try topic.store.deleteTopic("t")
+        let reopened = try rig.killed().open()
+        #expect(
+            try reopened.cursor(named: "c").position(of: reopened.topic("t").partition(0)) == 1000)
+        #expect(storeError { try topic.append(value) }?.isStorageFull == true)
+        try store.deleteTopic("t")
     }
 
     @Test("a record that is appended and cannot be synced is named in the error")

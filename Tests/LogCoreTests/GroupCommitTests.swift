@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusTestSupport
 import Dispatch
-import LogCore
 import Synchronization
 import Testing
 

@@ -2,7 +2,7 @@ import ApusPrimitives
 import Synchronization
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 @Suite("Searches in an index file")
 struct IndexSearchTests {

@@ -2,6 +2,7 @@ import ApusPrimitives
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Appending if a key is unchanged")
@@ -78,9 +79,9 @@ struct KeyConditionTests {
             try pending("ann", isConditional: false), try pending("bob", isConditional: true),
             try pending("ann", isConditional: true), try pending("bob", isConditional: true),
         ]
-        for transaction in all { store.transactions.submit(transaction) }
+        for transaction in all { store.committer.submit(transaction) }
         let succeeded = all.map {
-            (try? store.transactions.finish($0, store.cursors, in: store.directory)) != nil
+            (try? store.committer.finish($0)) != nil
         }
         #expect(succeeded == [true, true, false, false])
         let offsets = try topic.partition(0).allRecords.map(\.offset)

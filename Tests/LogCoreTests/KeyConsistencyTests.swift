@@ -3,6 +3,7 @@ import ApusTestSupport
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Reading by key during compaction, on a full disk and after keys have moved")

@@ -2,6 +2,7 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 extension TopicSettings {
@@ -58,6 +59,6 @@ extension LogPartition {
     /// Leaves a record of an aborted transaction, or of one that is still open.
     func appendUncommitted(_ record: NewRecord, isAborted: Bool = true) throws {
         _ = try core.write(core.batch([record], topic.settings, isTransactional: true))
-        if isAborted { try core.log.endStoreTransaction(.abort) }
+        if isAborted { try core.storeLog.endTransaction(.abort) }
     }
 }

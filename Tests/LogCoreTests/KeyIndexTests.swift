@@ -3,6 +3,7 @@ import ApusRecordFormat
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("The index of keys")
@@ -176,7 +177,7 @@ struct KeyIndexTests {
         try partition.appendUncommitted(NewRecord("open", key: "k1"), isAborted: false)
         #expect(
             try partition.history(forKey: "k1").records.map(\.value) == (0..<20).map { "\($0)" })
-        try partition.core.log.endStoreTransaction(.commit)
+        try partition.core.storeLog.endTransaction(.commit)
         #expect(try partition.newestValue(forKey: "k1") == "open")
         try partition.expectHistoriesMatchLog()
     }

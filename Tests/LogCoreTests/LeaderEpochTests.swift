@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 /// The epoch of every offset, written down one by one.
 private struct EpochModel {

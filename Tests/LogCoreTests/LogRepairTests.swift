@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Testing
 
 /// What damage does to a log that was written long ago, and what another replica's batches make good.

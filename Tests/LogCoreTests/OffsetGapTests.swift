@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 /// Offsets that no record has: where they are legal a start changes nothing, where a crash or a
 /// flipped bit made them it is told.

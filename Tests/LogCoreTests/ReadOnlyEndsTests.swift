@@ -2,6 +2,7 @@ import ApusPrimitives
 import ApusTestSupport
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("Where a read-only store stops reading")

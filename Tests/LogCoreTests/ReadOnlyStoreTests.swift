@@ -4,6 +4,7 @@ import ApusTestSupport
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 extension ReadOnlyReader {

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 import Testing
 
 /// Logs of the time when a batch's header was believed: their greatest timestamps may be missing or

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import Glibc
-import LogCore
 import Synchronization
 import Testing
 

@@ -3,6 +3,7 @@ import ApusPrimitives
 import ApusRecordFormat
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 /// Reads a partition in every way, and compares each with the model.

@@ -3,6 +3,7 @@ import Glibc
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite struct SharedSyncTests {

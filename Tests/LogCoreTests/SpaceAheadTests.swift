@@ -4,7 +4,7 @@ import Glibc
 import Synchronization
 import Testing
 
-@testable import LogCore
+@testable import ApusLogEngine
 
 @Suite("Disk blocks ahead of a growing segment")
 struct SpaceAheadTests {

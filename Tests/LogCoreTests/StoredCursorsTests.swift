@@ -1,6 +1,7 @@
 import ApusPrimitives
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("The cursors of a store, as a broker reads them")

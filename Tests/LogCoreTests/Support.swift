@@ -1,3 +1,5 @@
+import ApusLogEngine
+import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusTestSupport

@@ -3,6 +3,7 @@ import ApusTestSupport
 import Synchronization
 import Testing
 
+@testable import ApusLogEngine
 @testable import LogCore
 
 @Suite("A table of a topic's newest values")

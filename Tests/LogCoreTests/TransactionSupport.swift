@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
-import LogCore
 
 extension Log {
     /// Appends a batch within the transaction of producer `id`.

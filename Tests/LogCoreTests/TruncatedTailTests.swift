@@ -1,5 +1,5 @@
+import ApusLogEngine
 import ApusPrimitives
-import LogCore
 import Synchronization
 import Testing
 

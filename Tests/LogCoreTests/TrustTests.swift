@@ -1,5 +1,5 @@
+import ApusLogEngine
 import ApusPrimitives
-import LogCore
 import Testing
 
 @Suite("Which records may be sent without a check") struct TrustTests {

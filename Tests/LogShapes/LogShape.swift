@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 package import ApusPrimitives
 package import LogCore
 

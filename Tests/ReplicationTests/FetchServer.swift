@@ -1,9 +1,9 @@
+import ApusLogEngine
 import ApusMetadata
 import ApusNetworking
 import ApusPrimitives
 import ApusReplication
 import ApusWireProtocol
-import LogCore
 
 /// The least that a follower needs of its leader: ApiVersions, and Fetch without sessions.
 final class FetchServer: ConnectionHandler {

@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusMetadata
 import ApusNetworking
 import ApusPeers
@@ -7,7 +8,6 @@ import ApusSettings
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
-import LogCore
 import Synchronization
 import Testing
 

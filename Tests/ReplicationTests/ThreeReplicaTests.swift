@@ -1,8 +1,8 @@
+import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
-import LogCore
 import Testing
 
 @testable import ApusReplication

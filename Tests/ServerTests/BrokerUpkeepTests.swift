@@ -1,9 +1,9 @@
+import ApusLogEngine
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
-import LogCore
 import Synchronization
 import Testing
 

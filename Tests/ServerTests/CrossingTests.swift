@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusNetworking
 import ApusPrimitives
 import ApusRecordFormat

@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusWireProtocol
 import LogCore

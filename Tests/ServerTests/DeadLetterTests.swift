@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
-import LogCore
 import Testing
 
 @testable import ApusMetadata

@@ -1,8 +1,8 @@
+import ApusLogEngine
 import ApusNetworking
 import ApusPrimitives
 import ApusTestSupport
 import ApusWireProtocol
-import LogCore
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusWireProtocol
-import LogCore
 import Testing
 
 @testable import ApusMetadata

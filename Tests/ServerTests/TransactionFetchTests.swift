@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
-import LogCore
 import Testing
 
 /// Records of transactions, put into a partition's log as its coordinator and producers would.

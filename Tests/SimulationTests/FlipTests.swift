@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
-import LogCore
 import Testing
 
 @Suite("A bit flips in what was synced")

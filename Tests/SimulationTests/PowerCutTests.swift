@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
-import LogCore
 import Testing
 
 /// What losses of power once broke, each in the shortest course of events that shows it. Every

@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusSimulation
-import LogCore
 import Testing
 
 @Suite("Power lost at every moment")

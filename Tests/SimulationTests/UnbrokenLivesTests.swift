@@ -1,6 +1,6 @@
+import ApusLogEngine
 import ApusPrimitives
 import ApusSimulation
-import LogCore
 import Testing
 
 @Suite("Which lives of a broker left a log directory with all that they had written")

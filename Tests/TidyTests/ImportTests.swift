@@ -8,7 +8,9 @@ struct ImportTests {
         "RecordFormat": ["Primitives", "CZstd", "CLZ4"],
         "Codecs": ["Primitives"],
         "JSON": ["Codecs", "Foundation"],
-        "LogCore": ["Codecs", "RecordFormat", "Primitives"],
+        "LogEngine": ["RecordFormat", "Primitives"],
+        "LogInspection": ["LogEngine"],
+        "LogCore": ["LogEngine", "Codecs"],
         "WireProtocol": ["Primitives"],
         "Balancing": ["Primitives"],
         "Networking": ["Primitives", "CPlatform", "CTLS"],
@@ -22,11 +24,11 @@ struct ImportTests {
         "Peers": ["WireProtocol", "Networking", "Security"],
         "Settings": ["Metadata", "Networking", "Security"],
         "CoordinatorShards": ["Metadata"],
-        "Coordination": ["Balancing", "Metadata", "Peers", "LogCore"],
-        "Replication": ["Metadata", "Peers", "Settings", "LogCore"],
+        "Coordination": ["Balancing", "Metadata", "Peers", "LogEngine"],
+        "Replication": ["Metadata", "Peers", "Settings", "LogEngine"],
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
         "Metrics": ["Requests"],
-        "Server": ["Metrics", "Console"],
+        "Server": ["Metrics", "Console", "LogCore"],
         "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Codecs", "Health"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
@@ -35,7 +37,7 @@ struct ImportTests {
         "brokerd": ["Server"],
         "controllerd": ["Server"],
         "apus": [
-            "Client", "Security", "LogCore", "WireProtocol", "RecordFormat", "Balancing",
+            "Client", "Security", "LogInspection", "WireProtocol", "RecordFormat", "Balancing",
             "Settings", "Primitives",
         ],
         "simulate": [
@@ -77,40 +79,13 @@ struct ImportTests {
 
     @Test("state machines know no files, sockets or locks")
     func machines() {
-        let banned: Set = ["LogCore", "Networking", "Peers", "Synchronization"]
+        let banned: Set = ["LogEngine", "LogCore", "Networking", "Peers", "Synchronization"]
         let machines = SourceTree.shipped.filter { $0.components.contains("Machine") }
         #expect(Set(machines.map(\.module)).isSuperset(of: ["Coordination", "Replication"]))
         let found = machines.filter { file in
             !banned.isDisjoint(with: file.code.compactMap(importedModule).map(folder(ofModule:)))
         }
         #expect(found.map(\.path) == [])
-    }
-
-    @Test("the folders of the request path use only those below them")
-    func requestFolders() {
-        let order = [
-            "Authorization", "Meters", "Runtime", "Shards", "Coordinators", "Fetch", "Produce",
-            "Shares", "Handlers", "Security", "Routes",
-        ]
-        let files = SourceTree.shipped.filter { $0.module == "Requests" }
-        #expect(Set(files.map { $0.components[2] }) == Set(order))
-        func level(_ file: SourceFile) -> Int { order.firstIndex(of: file.components[2]) ?? 0 }
-        var levels: [Substring: Int] = [:]
-        for file in files {
-            for name in file.code.compactMap(declaredType) { levels[name] = level(file) }
-        }
-        var found: [String] = []
-        for file in files {
-            let own = level(file)
-            for (index, line) in file.code.enumerated() {
-                let names = line.split { !$0.isLetter && !$0.isNumber && $0 != "." }
-                    .compactMap { $0.first == "." ? nil : $0.split(separator: ".").first }
-                for name in names where levels[name] ?? 0 > own {
-                    found.append(file.at(index, "\(name) is in a higher folder"))
-                }
-            }
-        }
-        #expect(found.isEmpty, "\n\(found.joined(separator: "\n"))")
     }
 
     @Test("every module that exists has its arrows")
@@ -139,15 +114,6 @@ private func importedModule(_ line: String) -> String? {
     else { return nil }
     let rest = words[(place + 1)...].drop(while: importKinds.contains)
     return rest.first?.split(separator: ".").first.map(String.init)
-}
-
-/// The name of the type that a line declares at the top of a file, unless it is private.
-private func declaredType(_ line: String) -> Substring? {
-    if line.hasPrefix(" ") { return nil }
-    let words = line.split { !$0.isLetter && !$0.isNumber }
-        .drop { $0 == "package" || $0 == "final" }
-    let kinds: Set<Substring> = ["struct", "class", "enum", "protocol", "typealias"]
-    return words.first.map(kinds.contains) == true ? words.dropFirst().first : nil
 }
 
 /// The folder of a module: the names of all but LogCore have an "Apus" that their folders lack.

@@ -11,7 +11,7 @@ struct NameTests {
         "Metadata", "CoordinatorShards", "Coordination/Controller/Machine",
         "Coordination/Raft/Machine", "Requests/Handlers", "Requests/Authorization",
         "Requests/Shards",
-        "LogCore/Embedded",
+        "LogCore",
     ]
 
     private static func hasStringKey(_ line: String) -> Bool {

@@ -46,7 +46,7 @@ struct PlatformTests {
     @Test("the log names the kernel's files only in Primitives/Posix")
     func kernelFiles() {
         let files = SourceTree.shipped.filter { file in
-            ["Primitives", "RecordFormat", "Codecs", "LogCore"].contains(file.module)
+            ["Primitives", "RecordFormat", "Codecs", "LogEngine", "LogCore"].contains(file.module)
                 && file.lines.contains { line in
                     ["\"/proc/", "\"/sys/", "\"/dev/"].contains { contains($0, in: line) }
                 }
@@ -58,7 +58,8 @@ struct PlatformTests {
     func links() throws {
         #expect(
             try linked(by: "LogCore") == [
-                "LogCore", "ApusCodecs", "ApusRecordFormat", "ApusPrimitives", "CApusPlatform",
+                "LogCore", "ApusLogEngine", "ApusCodecs", "ApusRecordFormat", "ApusPrimitives",
+                "CApusPlatform",
                 "CApusZstd", "CApusLZ4",
             ])
         for library in ["ApusServer", "ApusClient", "ApusJSON"] {

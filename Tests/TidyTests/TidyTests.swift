@@ -58,7 +58,8 @@ struct TidyTests {
     @Test("no Swift concurrency below the faces that Swift programs see")
     func concurrency() {
         let below = written.filter { file in
-            !["Client", "apus"].contains(file.module) && !file.components.contains("Embedded")
+            !["Client", "apus", "LogCore"].contains(file.module)
+                && !file.components.contains("Embedded")
                 && !file.components.contains("Embedding")
                 // The programs that the simulator runs on the client's API.
                 && !file.path.hasPrefix("Sources/Simulation/Client/")
@@ -104,6 +105,15 @@ struct TidyTests {
                 ["@unchecked Sendable", "nonisolated(unsafe)"].first { line.contains($0) }.map {
                     "\($0) is banned here: use LoopBound or Guarded"
                 }
+            })
+    }
+
+    @Test("every lock of the log has a rank")
+    func ranks() {
+        expectNone(
+            lines(of: written.filter { $0.module.hasPrefix("Log") }) { _, line in
+                contains("Mutex", in: line)
+                    ? "use Guarded, which has a place in the lock order" : nil
             })
     }
 

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// What a start finds of the metadata.
 package struct FoundMetadata: Sendable {

@@ -1,8 +1,8 @@
+package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 package import ApusRecordFormat
 package import ApusWireProtocol
-package import LogCore
 
 /// Why the metadata log cannot be used, or does not take some records. The process does not start, or
 /// stops, on any of these that has no `refusal`.

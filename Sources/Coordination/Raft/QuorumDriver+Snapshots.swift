@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Snapshots of the metadata. On the quorum's loop.
 extension QuorumDriver {

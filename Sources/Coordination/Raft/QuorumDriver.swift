@@ -1,9 +1,9 @@
+internal import ApusLogEngine
 package import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import LogCore
 internal import Synchronization
 
 /// Hears what the quorum decides, on the quorum's loop.

@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
-internal import LogCore
 
 /// The snapshots of the metadata log: files named `<end>-<epoch>.checkpoint` beside it.
 ///
@@ -92,7 +92,7 @@ extension SnapshotFiles {
     ) throws(SnapshotError) -> MetadataSnapshot {
         do {
             var reader = SnapshotReader(id, clusterID: clusterID)
-            var batches = try WholeBatchReader(path, files: files)
+            var batches = try BatchReader(path, files: files)
             while true {
                 switch try batches.next() {
                 case .batch(let batch, _): try reader.read(batch)

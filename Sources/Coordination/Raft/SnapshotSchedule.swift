@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
-internal import LogCore
 
 /// How often the metadata gets a snapshot, and how much is kept. Milliseconds and bytes.
 package struct SnapshotSettings: Sendable {

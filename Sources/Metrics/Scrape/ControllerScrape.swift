@@ -1,8 +1,8 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
-internal import LogCore
 
 /// What a scrape of a node shows.
 protocol MetricsSource: Sendable {

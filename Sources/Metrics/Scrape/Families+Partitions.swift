@@ -1,8 +1,8 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusRequests
-internal import LogCore
 
 /// The broker's and the controller's state, traffic by topic, and the logs.
 extension ScrapeSource {

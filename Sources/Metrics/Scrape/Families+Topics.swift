@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import LogCore
 
 /// Brokers, topics and partitions under the names of Kafka Exporter. A partition is shown by its leader alone, so that a
 /// sum over all brokers counts it once.

@@ -1,9 +1,9 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusRequests
-internal import LogCore
 internal import Synchronization
 
 extension ScrapeSource {

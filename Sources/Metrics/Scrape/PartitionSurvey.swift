@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
-internal import LogCore
 
 /// The status of every partition of this broker, read one after another.
 ///

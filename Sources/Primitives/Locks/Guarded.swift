@@ -33,6 +33,19 @@ public struct Guarded<State: ~Copyable>: ~Copyable, Sendable {
         return try mutex.withLock(body)
     }
 
+    /// Runs `body` with the lock held, unless another thread holds it.
+    public borrowing func withLockIfAvailable(
+        file: StaticString = #fileID, line: UInt = #line, _ body: (inout State) -> Void
+    ) {
+        // As in `withLock`.
+        let address = unsafe withUnsafePointer(to: mutex) { Int(bitPattern: $0) }
+        mutex.withLockIfAvailable { state in
+            if isChecked { HeldLocks.willLock(address, rank, file, line) }
+            defer { if isChecked { HeldLocks.didUnlock() } }
+            body(&state)
+        }
+    }
+
     /// Whether no thread holds the lock at this moment. The caller must not hold it. For tests.
     public var isFree: Bool { mutex.withLockIfAvailable { _ in } != nil }
 }

@@ -37,7 +37,7 @@ public final class HeldLocks {
     /// Those of the calling thread.
     public static var current: HeldLocks { ofThread.value { HeldLocks() } }
 
-    /// For tests that play a second thread in the middle of a call: the caller's locks do not count in `body`.
+    /// The caller's locks do not count in `body`: for a program's callback, or a test that plays a second thread.
     public static func asAnotherThread<Result, Failure: Error>(
         _ body: () throws(Failure) -> Result
     ) throws(Failure) -> Result {

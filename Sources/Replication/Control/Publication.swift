@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 package import ApusSettings
-internal import LogCore
 internal import Synchronization
 
 /// Makes every change to the set of partitions, and tells the coordinators of it.

@@ -1,9 +1,9 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Keeps replicas out of the in-sync sets while their log directory cannot be written.
 ///

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 /// One reading of all closed segments of this broker, a part at a time.
 ///

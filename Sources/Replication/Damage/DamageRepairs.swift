@@ -1,9 +1,9 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusSettings
-internal import LogCore
 
 /// Checks logs for damage and repairs it, on the loop of `DamageWatch`.
 ///

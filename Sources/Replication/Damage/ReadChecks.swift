@@ -1,7 +1,7 @@
+package import ApusLogEngine
 internal import ApusNetworking
 package import ApusPrimitives
 package import ApusWireProtocol
-package import LogCore
 
 /// Decides whether a slice may be sent, and checks in the background the slices that the log does not trust.
 ///

@@ -1,10 +1,10 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Copies the partitions that one other broker leads. One loop owns it, and appends what arrives without a copy.
 ///

@@ -1,6 +1,6 @@
+package import ApusLogEngine
 internal import ApusRecordFormat
 package import ApusSettings
-package import LogCore
 
 extension LogConfiguration {
     /// The part of a topic's settings that its logs act on.

@@ -1,8 +1,8 @@
+package import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
 internal import ApusWireProtocol
-package import LogCore
 
 /// Whom a replica follows.
 struct FollowedLeader: Sendable, Equatable {

@@ -1,7 +1,7 @@
+package import ApusLogEngine
 package import ApusPrimitives
 internal import ApusSettings
 package import ApusWireProtocol
-package import LogCore
 
 /// What a partition does for producers and coordinators while this broker leads it.
 extension Partition {

@@ -1,6 +1,6 @@
+package import ApusLogEngine
 package import ApusPrimitives
 package import ApusWireProtocol
-package import LogCore
 
 /// An offset as ListOffsets returns it.
 package struct ListedOffset: Sendable {

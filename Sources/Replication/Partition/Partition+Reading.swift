@@ -1,7 +1,7 @@
+package import ApusLogEngine
 internal import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
-package import LogCore
 
 /// Which records a consumer wants (`isolation.level`).
 package enum Isolation: Sendable {

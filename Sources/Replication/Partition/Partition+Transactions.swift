@@ -1,8 +1,8 @@
+package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 package import ApusRecordFormat
 package import ApusWireProtocol
-package import LogCore
 
 /// What has to hold in the moment of an append.
 package struct AppendTerms: Sendable {

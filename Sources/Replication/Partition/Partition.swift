@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 internal import Synchronization
 
 /// This broker's replica of a partition: its `ReplicaMachine`, its log, and those who wait for it.

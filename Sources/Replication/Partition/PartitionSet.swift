@@ -1,8 +1,8 @@
-internal import ApusMetadata
+internal import ApusLogEngine
+package import ApusMetadata
 package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
-internal import LogCore
 
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
 /// Works on what changed and on nothing else.
@@ -12,6 +12,7 @@ internal import LogCore
 package final class PartitionSet: Sendable {
     package let view: CurrentView
     let storage: Storage
+    private let willServe: @Sendable (MetadataImage) -> Void
     let control: ControlLoop
     /// As the broker was started.
     private let configuration: BrokerConfiguration
@@ -26,10 +27,13 @@ package final class PartitionSet: Sendable {
     /// - Parameters:
     ///   - epoch: of this process's registration. The one in the metadata may be a successor's.
     ///   - traffic: nil without metrics.
+    ///   - willServe: called with the first image, before any request sees it.
     package init(
         _ configuration: BrokerConfiguration, epoch: BrokerEpoch, storage: Storage,
-        cluster: any ClusterControl, network: PeerNetwork, traffic: TrafficTotals? = nil
+        cluster: any ClusterControl, network: PeerNetwork, traffic: TrafficTotals? = nil,
+        willServe: @escaping @Sendable (MetadataImage) -> Void = { _ in }
     ) {
+        self.willServe = willServe
         let (node, world) = (configuration.nodeID, storage.world)
         self.storage = storage
         self.configuration = configuration
@@ -72,7 +76,7 @@ package final class PartitionSet: Sendable {
         let moved = topics.flatMap { giveUp($0, from: &replicas) }
         reconcile(topics, image, settings, &replicas)
         // Before anybody can delete one of them.
-        if isStart { storage.noteAdoptions(image) }
+        if isStart { willServe(image) }
         view.publish(ClusterView(image: image, settings: settings, replicas: replicas))
         for partition in deleted { partition.step(.retired(isDeleted: true)) }
         follow(topics, without: deleted + moved)

@@ -1,6 +1,6 @@
+package import ApusLogEngine
 package import ApusRecordFormat
 package import ApusWireProtocol
-package import LogCore
 
 extension Refusal {
     /// What the log says, under the code that Kafka has for it.

@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 package import ApusNetworking
 internal import ApusPrimitives
 package import ApusSettings
-internal import LogCore
 internal import Synchronization
 
 /// Looks for logs to compact at a steady interval, and cleans them in the background, one after

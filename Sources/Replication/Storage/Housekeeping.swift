@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 package import ApusNetworking
 internal import ApusPrimitives
-internal import LogCore
 
 /// Wakes the storage's housekeeping at a steady interval, on a background thread, one run at a
 /// time, and has what could not be opened tried again.

@@ -1,10 +1,10 @@
+package import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSettings
 package import ApusWireProtocol
-package import LogCore
 
 /// Moves replicas between this broker's log directories, one at a time (AlterReplicaLogDirs, KIP-113).
 ///

@@ -1,7 +1,7 @@
+package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 package import ApusSettings
-package import LogCore
 
 /// A replica that the metadata gives to this broker.
 package struct Replica: Sendable {
@@ -263,10 +263,12 @@ extension Storage {
 
     /// Names logs that no replica of this broker has: a deletion was cut short, or somebody put them
     /// there. They stay as they are, for nobody can know which it was.
-    package func logUnclaimed(_ image: MetadataImage, node: BrokerID) {
+    ///
+    /// - Parameter kept: a topic whose logs are expected to have no replica.
+    package func logUnclaimed(_ image: MetadataImage, node: BrokerID, except kept: String) {
         let unclaimed = directories.flatMap(\.logs).filter { log in
             let id = log.topicPartition
-            if id == .metadataLog || id.topic == StoredTopic.cursors { return false }
+            if id == .metadataLog || id.topic == kept { return false }
             return image.topic(log.topicID)?[id.partition]?.directory(on: node) == nil
         }
         for log in unclaimed.prefix(Self.namedLimit) {
@@ -284,24 +286,4 @@ extension Storage {
 
     /// Logs that are named one by one.
     private static var namedLimit: Int { 20 }
-}
-
-extension Storage {
-    /// Notes in the stores' lists which of their topics are this cluster's.
-    ///
-    /// - Parameter image: on disk; nobody has been served with it yet.
-    func noteAdoptions(_ image: MetadataImage) {
-        for directory in directories {
-            do throws(LogStoreError) {
-                try StoredTopic.note(
-                    adoptionBy: clusterID, of: { image.topic($0) != nil }, in: directory.path,
-                    world.files)
-            } catch {
-                world.log(
-                    .warn,
-                    "the list of the embedded store in \(directory.path) cannot be brought up to date: "
-                        + "\(error). Topics that are deleted before the next start may come back")
-            }
-        }
-    }
 }

@@ -1,6 +1,6 @@
+package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
-package import LogCore
 package import Synchronization
 
 /// The broker's log directories. Whose logs they hold: `Storage+Replicas.swift`; which of them has

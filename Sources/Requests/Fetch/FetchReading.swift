@@ -1,9 +1,9 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Reads the partitions of one fetch, as often as it takes until there is enough.
 struct FetchReading: Sendable {

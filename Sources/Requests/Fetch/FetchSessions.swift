@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// One partition of a fetch: what the client asked of it, and what was sent of it last.
 package struct FetchTarget: Sendable {

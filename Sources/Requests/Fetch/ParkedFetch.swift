@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// A fetch that waits for more bytes, or for its time to run out.
 ///

@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// OffsetForLeaderEpoch, versions 2 to 4 (KIP-101, KIP-320): where a leader epoch ended, so that a
 /// client or follower can tell whether what it holds is still in the log. A partition that is named

@@ -1,9 +1,9 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// DescribeLogDirs, versions 1 to 5: the log directories with their partitions and sizes, total
 /// and usable bytes of the disk from 4 on (KIP-827). An offline directory is listed with

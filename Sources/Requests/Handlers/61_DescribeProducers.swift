@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// DescribeProducers, version 0 (KIP-664): the producers a partition remembers, and where the open
 /// transaction of each began, by which one that hangs is found. Every replica responds, not only the

@@ -1,12 +1,12 @@
 package import ApusCoordination
 internal import ApusCoordinatorShards
+package import ApusLogEngine
 internal import ApusMetadata
 package import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusReplication
 package import ApusSettings
 internal import ApusWireProtocol
-package import LogCore
 
 /// Commits the cursor positions of an embedded store as the offsets of consumer groups, on a broker that
 /// serves no client yet. `GroupShard.adopt` says which offsets a group keeps.
@@ -15,6 +15,11 @@ package import LogCore
 /// coordinator is not ready are submitted again after a pause, until the deadline.
 package struct GroupAdoption: Sendable {
     package typealias Done = @Sendable (_ failure: String?) -> Void
+
+    package typealias Position = (
+        cursor: String, partition: TopicPartition, topicID: TopicID, offset: Offset,
+        committed: Timestamp
+    )
 
     private struct Commit: Sendable {
         let group: String
@@ -34,7 +39,7 @@ package struct GroupAdoption: Sendable {
     /// - Parameter positions: ascending by cursor. Those in partitions that the cluster does not have
     ///   are left out.
     package init(
-        _ positions: [StoredCursors.Position], _ configuration: BrokerConfiguration,
+        _ positions: [Position], _ configuration: BrokerConfiguration,
         view: CurrentView, controller: ControllerChannel, coordinators: Coordinators,
         loop: any EventLoop
     ) {

@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// A produce request whose records are in their logs, and whose answer waits until they are on disk or
 /// on the replicas in sync, as was asked for, or until the request's time is over.

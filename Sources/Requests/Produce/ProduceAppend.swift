@@ -1,10 +1,10 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// One request's batches on their way into the logs, and what is to be said of them.
 ///

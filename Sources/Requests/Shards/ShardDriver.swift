@@ -1,11 +1,11 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Requests that may wait for an answer; one more is refused.
 private let waitingLimit = 100_000

@@ -1,9 +1,9 @@
 package import ApusCoordinatorShards
+package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-package import LogCore
 
 /// A shard whose log has been replayed, and what is to be done when it begins to serve. Carries it
 /// from the thread that loaded it to its driver.

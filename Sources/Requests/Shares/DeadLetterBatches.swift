@@ -1,9 +1,9 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Dead letters that are still to be written, and how they are cut into record batches.
 ///

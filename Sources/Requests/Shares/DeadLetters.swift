@@ -1,4 +1,5 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers
@@ -7,7 +8,6 @@ internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Consecutive records that a share group has given up on. Each gets a letter of its own.
 struct DeadLetter: Equatable, Sendable {

@@ -1,10 +1,10 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Acquired records, and the batches that hold them.
 struct AcquiredBatches: Sendable {

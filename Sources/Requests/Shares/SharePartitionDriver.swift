@@ -1,10 +1,10 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 internal import Synchronization
 
 /// Runs a `SharePartition` for one leader epoch. Callable from any thread.

@@ -6,6 +6,7 @@ package import ApusPrimitives
 internal import ApusReplication
 package import ApusRequests
 package import ApusSettings
+internal import LogCore
 
 /// A broker: it serves clients. Where the node has that role, the process is a controller, too.
 ///
@@ -108,7 +109,7 @@ package final class Broker: Sendable {
         let epoch = try Self.register(registration, network, interruption)
         let partitions = PartitionSet(
             configuration, epoch: epoch, storage: storage, cluster: member, network: peers,
-            traffic: metrics?.meters.traffic)
+            traffic: metrics?.meters.traffic, willServe: { [storage] in storage.noteAdoptions($0) })
         self.partitions = partitions
         damage = DamageWatch(
             configuration, view: partitions.view, network: peers, world: world,
@@ -142,7 +143,8 @@ package final class Broker: Sendable {
             throttles.use(image.clientQuotas)
             shares.metadataChanged()
         }
-        storage.logUnclaimed(partitions.view.now.image, node: configuration.nodeID)
+        storage.logUnclaimed(
+            partitions.view.now.image, node: configuration.nodeID, except: StoredTopic.cursors)
 
         longPolls = LongPolls(partitions.view)
         let moves = ReplicaMoves(

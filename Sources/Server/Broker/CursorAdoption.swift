@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
@@ -50,7 +51,10 @@ struct CursorAdoption {
         }
         guard let cursors else { return nil }
         let adoption = GroupAdoption(
-            cursors.positions, configuration, view: view, controller: controller,
+            cursors.positions.map {
+                ($0.cursor, $0.partition, $0.topicID, $0.offset, $0.committed)
+            },
+            configuration, view: view, controller: controller,
             coordinators: coordinators, loop: network.loops[0])
         let outcome = Guarded<String?>(nil)
         try interruption.wait(on: network) { done in

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
-internal import LogCore
 
 /// Chooses, at a start, between logs of one replica in several directories.
 ///

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 /// Tells the operator how far recovery has come: on a terminal in one line that moves, elsewhere by
 /// a line in the log now and then.

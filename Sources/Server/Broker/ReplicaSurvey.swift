@@ -1,8 +1,8 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Compares, at a start, the logs that are there with the replicas that this broker is to have.
 ///

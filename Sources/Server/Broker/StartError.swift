@@ -1,10 +1,10 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetrics
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRequests
 internal import ApusSettings
-internal import LogCore
 
 /// Why a broker did not start: a sentence for standard error.
 package enum StartError: Error, Sendable, CustomStringConvertible {

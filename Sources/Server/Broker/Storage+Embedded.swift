@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
@@ -96,6 +97,26 @@ extension LogDirectory {
     fileprivate func logs(of topic: StoredTopic) -> [Log?] {
         (0..<topic.partitionCount).map { index in
             log(TopicPartition(topic: topic.name, partition: PartitionIndex(Int32(index))))
+        }
+    }
+}
+
+extension Storage {
+    /// Notes in the stores' lists which of their topics are this cluster's.
+    ///
+    /// - Parameter image: on disk; nobody has been served with it yet.
+    func noteAdoptions(_ image: MetadataImage) {
+        for directory in directories {
+            do throws(LogStoreError) {
+                try StoredTopic.note(
+                    adoptionBy: clusterID, of: { image.topic($0) != nil }, in: directory.path,
+                    world.files)
+            } catch {
+                world.log(
+                    .warn,
+                    "the list of the embedded store in \(directory.path) cannot be brought up to date: "
+                        + "\(error). Topics that are deleted before the next start may come back")
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
@@ -122,10 +123,11 @@ private struct StorageOpening {
             // A quarter of the process' descriptors for logs, the rest for connections.
             openFiles: world.files.descriptorLimit / 4 / configuration.partitionDirectories.count,
             producerBytes: producerBytes / configuration.partitionDirectories.count,
+            hooks: StoreDirectory.hooks,
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {
-            try directory.endStoreTransactions()
+            try StoreDirectory.endTransactions(in: directory)
         } catch {
             world.log(
                 .error,

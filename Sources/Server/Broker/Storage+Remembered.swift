@@ -1,7 +1,7 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusReplication
-internal import LogCore
 
 /// Which log directories this broker had at its last start, by id, in a file beside the metadata log.
 ///

@@ -1,4 +1,5 @@
 internal import ApusCoordinatorShards
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat

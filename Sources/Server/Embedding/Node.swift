@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 public import LogCore
 
 /// A broker, a controller or both, running inside this program: alone or as one of a cluster.

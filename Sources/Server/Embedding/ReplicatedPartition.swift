@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
@@ -62,7 +63,7 @@ public struct ReplicatedPartition: Sendable {
         var data = ProduceRequest.PartitionProduceData()
         data.index = Int32(index)
         do throws(LogStoreError) {
-            data.records = .bytes(try NewRecord.batch(of: records, topic: topic, now: now))
+            data.records = .bytes(try BatchEncoder.batch(of: records, topic: topic, now: now))
         } catch {
             throw NodeError(.invalidRecords, "\(error)")
         }

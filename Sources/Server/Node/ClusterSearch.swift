@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPeers
@@ -7,7 +8,6 @@ internal import ApusRecordFormat
 internal import ApusRequests
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Finds the cluster of a node that is one of several and whose log directories name none, before anything
 /// else of it runs. Controllers may found one (`FoundingMachine`); a broker asks them.

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
@@ -7,7 +8,6 @@ internal import ApusReplication
 internal import ApusRequests
 internal import ApusSettings
 internal import ApusWireProtocol
-internal import LogCore
 
 /// This process' part in the metadata quorum: its copy of the log, its vote if it has one, and the
 /// controller that wakes up when it leads. A broker beside other controllers has one, too: it only

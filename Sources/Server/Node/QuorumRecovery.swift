@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
@@ -152,7 +153,7 @@ extension MetadataLog {
             )
         }
         let directory = try LogDirectory.open(
-            home, world: world, defaults: Self.configuration,
+            home, world: world, defaults: Self.configuration, hooks: StoreDirectory.hooks,
             configuration: { $0 == partition ? Storage.metadataConfiguration : nil })
         // The broker's last stop stays as clean as it was. If closing fails, the next start recovers.
         defer { try? directory.close(brokerEpoch: directory.report.brokerEpoch) }

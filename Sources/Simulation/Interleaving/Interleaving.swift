@@ -74,7 +74,9 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     // MARK: Inputs
 
     func willLock(_ use: LockUse, holding held: [LockUse]) {
-        if held.last?.rank != .leaf {
+        // No thread pauses while it holds these, so there is nothing to wait for.
+        if use.rank > .leaf { return }
+        if held.last?.rank ?? .control < .leaf {
             mayPause(at: use.file.utf8CodeUnitCount &* 1009 &+ Int(use.line), before: "\(use)")
         }
         guard isHeld(use.address) else { return }
@@ -84,7 +86,7 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
 
     func willCallDisk() {
         let held = HeldLocks.current
-        guard held.scheduler === self, held.locks.last?.rank != .leaf else { return }
+        guard held.scheduler === self, held.locks.last?.rank ?? .control < .leaf else { return }
         mayPause(at: lastPlace &+ 1, before: "a disk call")
     }
 

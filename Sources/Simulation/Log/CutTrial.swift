@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 /// What one loss of power leaves: started, started again, gone on with.
 struct CutTrial {

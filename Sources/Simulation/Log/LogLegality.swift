@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// What holds of every open log, whatever became of it: what it tells beside its batches agrees
 /// with them.

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 package import ApusPrimitives
-internal import LogCore
 
 extension LogScene {
     /// One round of cleaning.
@@ -25,7 +25,7 @@ extension LogScene {
         // Several writes a segment: each is a place for the end.
         resources.bufferBytes = 400
         return try attempt("cleaning \(partition)") { () throws(LogError) in
-            try log.clean(resources, now: now)
+            try LogCleaner(log).clean(resources, now: now)
         } finish: { (_) throws(Violation) in
             try acknowledge(partition, log)
         }

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 package import ApusPrimitives
-internal import LogCore
 internal import Synchronization
 
 extension LogScene {

@@ -1,6 +1,6 @@
+package import ApusLogEngine
 package import ApusPrimitives
 package import ApusRecordFormat
-package import LogCore
 
 /// A program that keeps logs on a simulated disk: it does what it is told, writes down what it was
 /// promised, and after each start compares that with what is there.

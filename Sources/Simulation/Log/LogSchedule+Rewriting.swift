@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 extension LogSchedule {
     /// Cleaning, and syncs that several logs share.

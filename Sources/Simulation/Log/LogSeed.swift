@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 package import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// A random course of events on a log directory, with random faults and random ends: all from one
 /// number.

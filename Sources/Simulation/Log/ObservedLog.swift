@@ -1,6 +1,6 @@
+package import ApusLogEngine
 package import ApusPrimitives
 internal import ApusRecordFormat
-package import LogCore
 
 /// What a log gives to a reader: all of it, batch by batch.
 package struct ObservedLog: Sendable, Equatable {

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 /// Compares a directory that has just been opened with what had been promised before.
 struct RestartCheck {

@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import LogCore
 
 /// What a store with one topic of one partition was promised to hold if everything ended now. A

@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import LogCore
 internal import Synchronization

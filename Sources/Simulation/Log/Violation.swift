@@ -1,4 +1,4 @@
-internal import LogCore
+internal import ApusLogEngine
 
 /// A promise that was not kept.
 package struct Violation: Error, CustomStringConvertible {

@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// Reads a log as clients do, slice by slice, into the model's records.
 struct ModelReader {

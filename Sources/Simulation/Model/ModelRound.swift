@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 /// Random operations on two logs of a fresh directory, one plain and one compacted, and on a model
 /// of each: all from one number. After every operation both must agree.

@@ -1,5 +1,5 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
-internal import LogCore
 
 extension ModelTrial {
     func bounds() throws(Violation) -> (start: Int64, end: Int64, stable: Int64) {

@@ -1,6 +1,6 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// A log and the model of it, which get the same operations.
 ///
@@ -248,7 +248,7 @@ struct ModelTrial {
         let (bases, stable) = (try segments().map(\.baseOffset.rawValue), model.lastStable)
         let now = clock.wall()
         let report = try expecting("cleaning") { () throws(LogError) in
-            try log.clean(resources, now: now)
+            try LogCleaner(log).clean(resources, now: now)
         }
         guard let report else { return "clean: nothing to do" }
         let end = report.end.rawValue

@@ -1,7 +1,8 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import LogCore
 
 /// `apus log dump`: what is in the files, in their own order, one batch in memory at a time.
 struct DumpCommand {
@@ -191,6 +192,6 @@ extension InspectedFile {
     fileprivate var isOfMetadata: Bool {
         if kind == .metadataSnapshot { return true }
         let directory = InspectedPartition(directory: Self.parent(path))
-        return directory.partition?.topic == RootState.metadataTopic
+        return directory.partition?.topic == PartitionDirectoryName.metadataTopic
     }
 }

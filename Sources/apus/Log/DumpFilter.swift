@@ -1,6 +1,7 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// Which records a dump shows. All bounds are inclusive.
 struct DumpFilter {

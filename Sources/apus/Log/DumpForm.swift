@@ -1,7 +1,8 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import LogCore
 
 /// How the things in a log look in a dump.
 protocol DumpForm {

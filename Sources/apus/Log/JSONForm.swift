@@ -1,7 +1,8 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import LogCore
 
 /// One JSON object a line. The fields of each are in docs/storage.md.
 struct JSONForm: DumpForm {

@@ -1,5 +1,6 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
-internal import LogCore
 
 /// `apus log`: looks into log directories without changing them.
 enum LogCommand {

@@ -1,7 +1,8 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
-internal import LogCore
 
 /// Lines for people. Keys and values are quoted as in JSON, so that each record stays one line.
 struct PlainForm: DumpForm {

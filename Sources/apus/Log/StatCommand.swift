@@ -1,6 +1,7 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import LogCore
 
 /// `apus log stat`: what each partition holds, and the totals.
 struct StatCommand {

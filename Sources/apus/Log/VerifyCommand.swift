@@ -1,5 +1,6 @@
+internal import ApusLogEngine
+internal import ApusLogInspection
 internal import ApusPrimitives
-internal import LogCore
 
 /// `apus log verify`: says what is wrong and where, and how bad it is with the exit code.
 struct VerifyCommand {

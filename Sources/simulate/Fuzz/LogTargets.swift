@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSimulation
-internal import LogCore
 
 /// Targets in `LogCore`: a small log directory of which one file is anything.
 ///

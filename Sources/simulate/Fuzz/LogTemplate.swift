@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSimulation
-internal import LogCore
 
 /// The log directory that the `log` targets damage: segments, indexes, producers, a transaction,
 /// three leader epochs, and checkpoints that lie somewhere in the middle.

@@ -1,7 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSimulation
-internal import LogCore
 
 /// One damaged log directory: opened, read in every way, continued, closed, opened again.
 ///

@@ -1,4 +1,5 @@
 import ApusClient
+import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
 import ApusServer

@@ -1,7 +1,7 @@
+import ApusLogEngine
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
-import LogCore
 import Testing
 
 @testable import ApusReplication

@@ -1,0 +1,50 @@
+package import ApusLogEngine
+internal import ApusPrimitives
+
+/// What any owner of a log directory has to do for a store that may have had it before.
+package enum StoreDirectory {
+    /// For `LogDirectory.open`. They finish an interrupted backup to the directory, and remove the
+    /// `TransactionNote` at a clean stop.
+    package static var hooks: LogDirectory.Hooks {
+        var hooks = LogDirectory.Hooks()
+        hooks.didLock = { (path, files) throws(LogError) in
+            try BackupDirectory(path: path, files: files).prepareForOpening()
+        }
+        hooks.willMarkClean = { (context, logs) throws(LogError) in
+            try TransactionNote(context).remove(ifEndedIn: logs)
+        }
+        return hooks
+    }
+
+    /// Commits or aborts each unfinished transaction of a store. That is on disk when this returns.
+    ///
+    /// If `__cursors` is damaged, the decisions are unknown. The transactions then stay open, and readers
+    /// stop before them.
+    ///
+    /// - Precondition: nobody uses the directory yet.
+    /// - Throws: `storageFull`, `offline`, `io`: they have not all ended.
+    package static func endTransactions(in directory: LogDirectory) throws(LogStoreError) {
+        let (context, note) = (directory.context, TransactionNote(directory.context))
+        do throws(LogError) {
+            guard try note.exists else { return }
+        } catch {
+            throw LogStoreError(error)
+        }
+        let gate = TransactionGate()
+        let partitions = directory.logs.map { PartitionCore($0, clock: context.world.clock, gate) }
+        do throws(LogStoreError) {
+            try UnfinishedTransactions(partitions).end()
+        } catch {
+            guard case .damaged = error else { throw error }
+            return context.world.log(
+                .error,
+                "transactions of the embedded store in \(directory.path) stay unfinished: \(error)")
+        }
+        do throws(LogError) {
+            try note.remove(ifEndedIn: directory.logs.filter(\.isOpen))
+            try context.synchronizeNames(in: directory.path)
+        } catch {
+            throw LogStoreError(error)
+        }
+    }
+}

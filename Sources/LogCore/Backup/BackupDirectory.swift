@@ -1,0 +1,231 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+
+/// A directory that holds a backup. It is a log directory with a `BackupManifest`.
+///
+/// A backup is updated in place, and replacing the manifest is the commit:
+///
+/// | step | after a crash, `reconcile` |
+/// |---|---|
+/// | 1. new bytes are appended to files that have only grown; other files are staged as `.tmp` | truncates the former and removes the latter: the last backup is whole |
+/// | 2. the files and directories are synced | the same |
+/// | 3. the manifest is replaced durably | renames the staged files: the new backup is whole |
+/// | 4. `reconcile` renames the staged files and removes the unlisted ones | does the rest |
+///
+/// Both the next backup and `LogDirectory.open` begin with `reconcile`. The caller holds the directory's
+/// lock.
+struct BackupDirectory {
+    let path: String
+    let files: any FileSystem
+
+    private var manifestPath: String { path + "/" + BackupManifest.fileName }
+
+    /// Makes a backup ready to be opened as a log directory. Does nothing to any other directory.
+    ///
+    /// - Throws: `corrupt` if the backup never finished, or has lost a file; `io`.
+    func prepareForOpening() throws(LogError) {
+        guard var manifest = try BackupManifest.read(in: path, files), manifest.state != .opened
+        else { return }
+        try requireFinished(manifest)
+        let lost: [String]
+        do throws(FileError) {
+            lost = try reconcile(with: manifest)
+            if lost.isEmpty {
+                // An earlier process may have died between truncating a file and syncing it.
+                try synchronizeFiles(of: manifest)
+                manifest.state = .opened
+                try save(manifest)
+            }
+        } catch {
+            throw .io(error)
+        }
+        if let first = lost.first {
+            throw .corrupt(
+                file: path + "/" + first, position: 0,
+                reason: "this file of the backup is missing or has the wrong size; remove "
+                    + "\(manifestPath) to open what is left")
+        }
+    }
+
+    /// Checks that a backup can be read without `reconcile`. Needs no lock, and accepts any directory
+    /// that is not a backup.
+    ///
+    /// - Throws: `corrupt` if the files are not those of the manifest; `io`.
+    func requireReconciled() throws(LogError) {
+        guard let manifest = try BackupManifest.read(in: path, files), manifest.state != .opened
+        else { return }
+        try requireFinished(manifest)
+        let name: String?
+        do throws(FileError) { name = try firstDifference(from: manifest) } catch {
+            throw .io(error)
+        }
+        // A store may have opened the directory meanwhile.
+        guard let name, try BackupManifest.read(in: path, files)?.state != .opened else { return }
+        throw .corrupt(
+            file: path + "/" + name, position: 0,
+            reason: "this file does not match the backup's list: a backup is running or was "
+                + "interrupted; finish one, or open the directory with LogStore.open")
+    }
+
+    private func requireFinished(_ manifest: BackupManifest) throws(LogError) {
+        guard manifest.state == .begun else { return }
+        throw .corrupt(
+            file: manifestPath, position: 0,
+            reason: "the first backup to this directory did not finish")
+    }
+
+    /// A listed file that is missing or has the wrong size, a staged file, or an unlisted segment.
+    private func firstDifference(from manifest: BackupManifest) throws(FileError) -> String? {
+        for name in manifest.paths
+        where try files.attributes(path + "/" + name)?.size != manifest.entries[name]?.size {
+            return name
+        }
+        for item in try files.list(path) {
+            if Self.isStaged(item) { return item }
+            guard case .live = PartitionDirectoryName(item),
+                try files.attributes(path + "/" + item)?.kind == .directory
+            else { continue }
+            for name in try files.list(path + "/" + item)
+            where manifest.entries[item + "/" + name] == nil {
+                if case .live(_, .log) = LogFileName(name) { return item + "/" + name }
+                if Self.isStaged(name) { return item + "/" + name }
+            }
+        }
+        return nil
+    }
+
+    private static func isStaged(_ name: String) -> Bool {
+        name.hasSuffix(".tmp") && UUID128(name.dropLast(4).suffix(22)) != nil
+    }
+
+    func save(_ manifest: BackupManifest) throws(FileError) {
+        try files.replaceDurably(manifestPath, with: manifest.encoded, directory: path)
+    }
+
+    /// Makes the directory match the manifest, which is the one in it. The names are on disk when this
+    /// returns. Returns the listed files that are missing or have the wrong size.
+    @discardableResult
+    func reconcile(with manifest: BackupManifest) throws(FileError) -> [String] {
+        // Nothing of the last backup may go before the manifest is durable.
+        try files.synchronizeDirectory(path)
+        var lost: [String] = []
+        for name in manifest.paths {
+            if try !restore(name, manifest) { lost.append(name) }
+        }
+        let partitions = Self.partitions(of: manifest)
+        for name in try files.list(path) {
+            if partitions.contains(name) {
+                try removeUnlisted(in: name, manifest)
+            } else {
+                try removeIfLeftOver(name, manifest)
+            }
+        }
+        try files.synchronizeDirectory(path)
+        return lost
+    }
+
+    /// Returns the manifest of a backup that has been opened as a store, as the files are now. Returns
+    /// nil if the store has changed any records.
+    func reclaim(_ opened: BackupManifest) throws(FileError) -> BackupManifest? {
+        var manifest = opened
+        manifest.state = .complete
+        for (name, entry) in opened.entries.sorted(by: { $0.key < $1.key }) {
+            let size = try files.attributes(path + "/" + name)?.size
+            if name.hasSuffix(".log"), size != entry.size { return nil }
+            manifest.entries[name] = size.map { .init(size: $0, isLinked: entry.isLinked) }
+        }
+        let partitions = Self.partitions(of: opened)
+        for partition in try files.list(path) {
+            guard case .live = PartitionDirectoryName(partition),
+                try files.attributes(path + "/" + partition)?.kind == .directory
+            else { continue }
+            guard partitions.contains(partition) else { return nil }
+            for name in try files.list(path + "/" + partition).map({ partition + "/" + $0 })
+            where name.hasSuffix(".log") && opened.entries[name] == nil {
+                if try files.attributes(path + "/" + name)?.size != 0 { return nil }
+            }
+        }
+        try synchronizeFiles(of: manifest)
+        try synchronizeDirectories(of: manifest)
+        return manifest
+    }
+
+    func synchronizeDirectories(of manifest: BackupManifest) throws(FileError) {
+        for name in Self.partitions(of: manifest).sorted() {
+            try files.synchronizeDirectory(path + "/" + name)
+        }
+        try files.synchronizeDirectory(path)
+    }
+
+    private func synchronizeFiles(of manifest: BackupManifest) throws(FileError) {
+        for name in manifest.paths where manifest.entries[name]?.isLinked == false {
+            try files.open(path + "/" + name, .readWrite).synchronize()
+        }
+    }
+
+    private static func partitions(of manifest: BackupManifest) -> Set<String> {
+        Set(
+            manifest.entries.keys.compactMap { $0.firstIndex(of: "/").map($0.prefix(upTo:)) }
+                .map { String($0) })
+    }
+
+    /// Gives a listed file its name and its size. Returns whether it has both.
+    private func restore(_ name: String, _ manifest: BackupManifest) throws(FileError) -> Bool {
+        let file = path + "/" + name
+        if try files.attributes(manifest.staged(file)) != nil {
+            try files.rename(manifest.staged(file), to: file)
+        }
+        guard let entry = manifest.entries[name], let size = try files.attributes(file)?.size else {
+            return false
+        }
+        if size <= entry.size || entry.isLinked { return size == entry.size }
+        try files.open(file, .readWrite).truncate(to: entry.size)
+        return true
+    }
+
+    private func removeUnlisted(in partition: String, _ manifest: BackupManifest) throws(FileError)
+    {
+        let directory = path + "/" + partition
+        for name in try files.list(directory) where manifest.entries[partition + "/" + name] == nil
+        {
+            try removeIfFile(directory + "/" + name)
+        }
+        try files.synchronizeDirectory(directory)
+    }
+
+    /// Removes an unlisted name in the backup's own directory, unless somebody else has put it there.
+    private func removeIfLeftOver(_ name: String, _ manifest: BackupManifest) throws(FileError) {
+        let item = path + "/" + name
+        guard try files.attributes(item)?.kind == .directory else {
+            if Self.isStaged(name) || name == LogDirectory.markerName { try removeIfFile(item) }
+            return
+        }
+        switch PartitionDirectoryName(name) {
+        case .other: return
+        case .deleted: try removeDirectory(item)
+        case .live(let partition):
+            let names = try files.list(item)
+            guard
+                names.contains(PartitionMetadata.fileName)
+                    || names.allSatisfy({ LogFileName($0) != .other })
+            else { return }
+            // Renamed first, so that a crash cannot leave a part of it as a partition.
+            let deleted =
+                path + "/" + PartitionDirectoryName.deletedName(of: partition, unique: manifest.run)
+            try removeDirectory(deleted)
+            try files.rename(item, to: deleted)
+            try files.synchronizeDirectory(path)
+            try removeDirectory(deleted)
+        }
+    }
+
+    private func removeDirectory(_ directory: String) throws(FileError) {
+        guard try files.attributes(directory) != nil else { return }
+        for name in try files.list(directory) { try files.remove(directory + "/" + name) }
+        try files.removeDirectory(directory)
+    }
+
+    private func removeIfFile(_ file: String) throws(FileError) {
+        if try files.attributes(file)?.kind == .file { try files.remove(file) }
+    }
+}

@@ -1,0 +1,85 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+internal import Synchronization
+
+/// Compacts the tables of a store, in passes: one at a time, until it is stopped.
+final class Compactor: Sendable {
+    private let directory: LogDirectory
+    private let clock: any Clock
+    private let memoryBytes: Int
+    private let stopped = Atomic<Bool>(false)
+    /// Held by the pass under way.
+    private let pass = Guarded((), rank: .compaction)
+
+    /// - Parameter memoryBytes: for the keys of one log; see `LogStore.Options`.
+    init(_ directory: LogDirectory, clock: any Clock, memoryBytes: Int) {
+        self.directory = directory
+        self.clock = clock
+        self.memoryBytes = max(memoryBytes, 1 << 16)
+    }
+
+    var isStopped: Bool { stopped.load(ordering: .acquiring) }
+
+    /// Compacts each log that is due, once, the filthiest first. Blocks for as long as that takes.
+    ///
+    /// A log that is written to without a pause is due again as soon as it is compacted. What is
+    /// appended during a pass waits for the next one, so that each log has its turn and this returns.
+    func run() {
+        pass.withLock { _ in
+            if isStopped { return }
+            let now = clock.wall()
+            var ends: [TopicPartition: Offset] = [:]
+            var finished: Set<TopicPartition> = []
+            while let report = directory.cleanFilthiest(now: now, resources, except: finished) {
+                let partition = report.partition
+                let end = ends[partition] ?? currentEnd(of: partition)
+                ends[partition] = end
+                // With more keys than memory has room for, a log takes several rounds.
+                if !report.isMapFull || report.end >= end { finished.insert(partition) }
+            }
+        }
+    }
+
+    /// Compacts all of a log, its active segment too, on a disk that is full. Returns whether the log
+    /// has shrunk. A log that has grown little since its last compaction is left alone.
+    func shrink(_ storeLog: StoreLog, using reserve: StoreReserve) -> Bool {
+        pass.withLock { _ in
+            let log = storeLog.log
+            guard !isStopped, let before = try? log.sizeInBytes,
+                before >= 2 * (log.lastCleaning?.bytesKept ?? 0) + Self.leastGrowth
+            else { return false }
+            try? reserve.spend(.all) { () throws(LogStoreError) in
+                try storeLog.calling { () throws(LogError) in
+                    try log.roll(now: clock.wall())
+                    try LogCleaner(log).clean(resources, now: clock.wall())
+                }
+            }
+            return (try? log.sizeInBytes) ?? before < before
+        }
+    }
+
+    /// A disk block. Less would free nothing.
+    private static let leastGrowth = 4096
+
+    private var resources: CleaningResources {
+        var resources = CleaningResources()
+        resources.mapBytes = memoryBytes
+        resources.isCancelled = { [self] in isStopped }
+        return resources
+    }
+
+    private func currentEnd(of partition: TopicPartition) -> Offset {
+        directory.log(partition).flatMap { try? $0.logEndOffset } ?? .zero
+    }
+
+    /// Runs `body` after the pass under way, and lets no other begin meanwhile.
+    func whilePaused<Success: Sendable>(_ body: () throws -> Success) rethrows -> Success {
+        try pass.withLock { _ in try body() }
+    }
+
+    /// Ends the pass under way, lets no other begin, and returns when no pass runs any more.
+    func stop() {
+        stopped.store(true, ordering: .releasing)
+        pass.withLock { _ in }
+    }
+}

@@ -1,0 +1,89 @@
+internal import ApusPrimitives
+internal import Dispatch
+
+/// Where the async forms do their disk work: on threads of the store's own.
+///
+/// Jobs begin in the order of their submission, at most `width` at a time. Each job that waits is a
+/// suspended call, so the queue is never longer than there are tasks.
+///
+/// A thread here is a serial queue of Dispatch, which gets a thread of its own while it has work.
+/// The jobs of a concurrent queue would share a few threads with Swift's tasks, and a disk that is
+/// slow would stop those, too.
+final class DiskQueue: Sendable {
+    /// Does the work, and returns what resumes the call that waits for it. So the job, and the store
+    /// that it holds, is gone when that call goes on, which may want to open the directory again.
+    private typealias Job = @Sendable () -> (@Sendable () -> Void)
+
+    private struct State {
+        /// Threads without a job.
+        var idle: [DispatchQueue] = []
+        /// All threads that were made.
+        var threadCount = 0
+        /// The jobs from `head` on; those before it have begun.
+        var waiting: [Job?] = []
+        var head = 0
+
+        /// A thread to wake for a new job; nil where all are at work and get to it.
+        mutating func idleThread(width: Int) -> DispatchQueue? {
+            if let thread = idle.popLast() { return thread }
+            guard threadCount < width else { return nil }
+            threadCount += 1
+            return DispatchQueue(label: "apus.store.\(threadCount)")
+        }
+
+        mutating func next() -> Job? {
+            guard head < waiting.count else {
+                waiting = []
+                head = 0
+                return nil
+            }
+            if head >= 256, head * 2 >= waiting.count {
+                waiting.removeFirst(head)
+                head = 0
+            }
+            let job = waiting[head]
+            waiting[head] = nil
+            head += 1
+            return job
+        }
+    }
+
+    private let state = Guarded(State())
+    private let width: Int
+
+    /// - Parameter width: how many jobs run at once; 1 at least.
+    init(width: Int) { self.width = max(width, 1) }
+
+    /// Runs `body` on one of the threads. It is not cut short when the task is cancelled.
+    func run<Success: Sendable>(
+        _ body: @escaping @Sendable () throws -> Success
+    ) async throws -> Success {
+        try await withCheckedThrowingContinuation { continuation in
+            submit {
+                let result = Result { try body() }
+                return { continuation.resume(with: result) }
+            }
+        }
+    }
+
+    private func submit(_ job: @escaping Job) {
+        let thread = state.withLock { state in
+            state.waiting.append(job)
+            return state.idleThread(width: width)
+        }
+        if let thread { thread.async { self.work(on: thread) } }
+    }
+
+    private func work(on thread: DispatchQueue) {
+        while let resume = runNext(on: thread) { resume() }
+    }
+
+    private func runNext(on thread: DispatchQueue) -> (@Sendable () -> Void)? {
+        let job = state.withLock { state in
+            let job = state.next()
+            if job == nil { state.idle.append(thread) }
+            return job
+        }
+        return job?()
+    }
+}

@@ -1,0 +1,117 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import Synchronization
+
+/// A log as a store uses it: its errors become the store's, and its appends wake those who follow it.
+///
+/// States: in use; ended, once its topic is deleted or the store is closed.
+final class StoreLog: Sendable {
+    /// Bytes of batches that readers take at a time, unless one batch is larger.
+    static let chunkBytes = 256 << 10
+
+    let log: Log
+    let followers = Followers()
+    private let end = Guarded<LogStoreError?>(nil)
+    private let isReplica = Atomic<Bool>(false)
+
+    init(_ log: Log) { self.log = log }
+
+    /// Makes every later call fail with `error`, and wakes those who wait for records.
+    func finish(_ error: LogStoreError) {
+        end.withLock { $0 = $0 ?? error }
+        followers.wake()
+    }
+
+    /// Makes every append fail with `belongsToCluster`.
+    func refuseAppends() {
+        isReplica.store(true, ordering: .sequentiallyConsistent)
+        log.endAppends()
+    }
+
+    /// What `finish` was given; nil while the partition is in use.
+    var ending: LogStoreError? { end.withLock { $0 } }
+
+    /// Runs a call to the log, whose errors become the store's.
+    func calling<Result>(
+        _ body: () throws(LogError) -> Result
+    ) throws(LogStoreError) -> Result {
+        do throws(LogError) {
+            return try body()
+        } catch {
+            throw translate(error)
+        }
+    }
+
+    /// The store's error for one of the log's.
+    func translate(_ error: LogError) -> LogStoreError {
+        if case .closed = error {
+            if let ending { return ending }
+            if isReplica.load(ordering: .sequentiallyConsistent) {
+                return .belongsToCluster(path: log.context.path)
+            }
+        }
+        return LogStoreError(error, topic: log.topicPartition.topic)
+    }
+
+    var startOffset: Int64 {
+        get throws(LogStoreError) {
+            try calling { () throws(LogError) in try log.logStartOffset }.rawValue
+        }
+    }
+
+    var endOffset: Int64 {
+        get throws(LogStoreError) {
+            try calling { () throws(LogError) in try log.logEndOffset }.rawValue
+        }
+    }
+
+    /// The offset at which readers stop: the end, or where a transaction begins that has not ended.
+    var stableEnd: Int64 {
+        get throws(LogStoreError) {
+            try calling { () throws(LogError) in try log.lastStableOffset }.rawValue
+        }
+    }
+
+    var bounds: LogBounds {
+        get throws(LogStoreError) { try calling { () throws(LogError) in try log.bounds } }
+    }
+
+    // MARK: Writing
+
+    /// The last leader epoch, if a broker has written to the log. Epochs must never decrease.
+    private var epoch: LeaderEpoch {
+        get throws(LogError) { try log.latestEpoch ?? .zero }
+    }
+
+    /// Appends batches, and returns the offsets of their records.
+    ///
+    /// - Parameters:
+    ///   - expected: the offset that the first record must get.
+    ///   - isYielding: throws `transactionUnderWay` while a transaction is being committed here.
+    func write(
+        _ batches: Bytes, expected: Int64?, isYielding: Bool
+    ) throws(LogError) -> Range<Int64> {
+        let result = try log.append(
+            batches, leaderEpoch: epoch, now: log.context.world.clock.wall(),
+            expectedEnd: expected.map { Offset($0) }, yieldingTo: isYielding ? .embeddedStore : nil)
+        followers.wake()
+        return result.firstOffset.rawValue..<result.lastOffset.rawValue + 1
+    }
+
+    /// Appends the marker that ends the store's transaction here, if one is open.
+    func endTransaction(_ outcome: ControlRecord.TransactionResult) throws(LogError) {
+        guard try log.transactionStart(of: .embeddedStore) != nil else { return }
+        let now = log.context.world.clock.wall()
+        var builder = RecordBatchBuilder(
+            producer: .embeddedStore, isTransactional: true, isControl: true)
+        builder.append(.endTransaction(outcome, coordinatorEpoch: 0), timestamp: now)
+        let marker: Bytes
+        do throws(CompressionError) {
+            marker = try builder.build()
+        } catch {
+            throw .invalidBatch(.compression(error))
+        }
+        try log.append(marker, leaderEpoch: epoch, now: now)
+    }
+}

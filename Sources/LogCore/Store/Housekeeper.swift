@@ -1,0 +1,54 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+internal import Dispatch
+
+/// Runs a store's housekeeping at a steady interval, for as long as somebody has the store and it is
+/// open.
+///
+/// Retention and checkpoints have one thread, and compaction and key indexes have another, so that a table
+/// which takes long to compact holds up nothing else. Both are serial queues; `DiskQueue` says why.
+enum Housekeeper {
+    static func start(_ store: LogStore, every interval: Duration) {
+        let milliseconds = Int(min(max(interval.milliseconds, 1), Int64(Int32.max)))
+        schedule(store, on: queue("retention"), every: .milliseconds(milliseconds)) { store in
+            applyRetention(store)
+        }
+        let compaction = queue("compaction")
+        // Without the store: when that goes, a pass under way ends.
+        schedule(store.compactor, on: compaction, every: .milliseconds(milliseconds)) {
+            $0.run()
+            return !$0.isStopped
+        }
+        schedule(store, on: compaction, every: .milliseconds(milliseconds)) { store in
+            store.maintainKeyIndexes()
+            return !store.compactor.isStopped
+        }
+    }
+
+    private static func queue(_ work: String) -> DispatchQueue {
+        DispatchQueue(label: "apus.store.\(work)", qos: .utility)
+    }
+
+    /// Runs `work` after each interval, until it returns false or nobody has `owner` any more:
+    /// between two runs it is not held.
+    private static func schedule<Owner: AnyObject & Sendable>(
+        _ owner: Owner, on queue: DispatchQueue, every interval: DispatchTimeInterval,
+        _ work: @escaping @Sendable (Owner) -> Bool
+    ) {
+        queue.asyncAfter(deadline: .now() + interval) { [weak owner] in
+            guard let owner, work(owner) else { return }
+            schedule(owner, on: queue, every: interval, work)
+        }
+    }
+
+    /// Returns false when the store is closed.
+    private static func applyRetention(_ store: LogStore) -> Bool {
+        do throws(LogStoreError) {
+            try store.applyRetention()
+        } catch {
+            if error == .closed { return false }
+            store.world.log(.warn, "housekeeping of \(store.path): \(error)")
+        }
+        return true
+    }
+}

@@ -1,0 +1,155 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+
+/// Reconciles the catalog with the directories when a store is opened: topics that a crash left half
+/// made are made whole, and those that it left half deleted are deleted.
+///
+/// In the directory of a cluster's member it changes neither, and leaves the logs unclaimed. So retention
+/// and compaction pass them over, and the checkpoints keep the broker's high watermarks.
+struct StoreOpening {
+    private let directory: LogDirectory
+    private let world: World
+    private let transactions: TransactionGate
+    private let isClusterMember: Bool
+
+    init(
+        directory: LogDirectory, world: World, _ transactions: TransactionGate,
+        isClusterMember: Bool
+    ) {
+        self.isClusterMember = isClusterMember
+        self.directory = directory
+        self.world = world
+        self.transactions = transactions
+    }
+
+    /// Also ends unfinished transactions. On a full disk it uses the store's reserve.
+    func run() throws(LogStoreError) -> LogStore.State {
+        let reserve = transactions.reserve
+        // Recovery has left these for lack of space. Any other error comes when the log is used.
+        for log in directory.logs(where: { !$0.isSound && !$0.isDamaged }) {
+            try? reserve.spend(.all) { () throws(LogStoreError) in
+                do throws(LogError) { _ = try log.logEndOffset } catch {
+                    throw LogStoreError(error)
+                }
+            }
+        }
+        defer { reserve.refill() }
+        return try reserve.spend(.all) { () throws(LogStoreError) in
+            try StoreDirectory.endTransactions(in: directory)
+            return try reconcile()
+        }
+    }
+
+    private func reconcile() throws(LogStoreError) -> LogStore.State {
+        let stored = try TopicCatalog.read(in: directory.path, world.files)
+        var catalog = stored
+        var topics: [ExactString: TopicCore] = [:]
+        do throws(LogError) {
+            let found = Dictionary(grouping: directory.logs, by: \.topicPartition.topic)
+            for line in stored.lines {
+                catalog[line.name] = try finish(line, found[line.name] ?? [])
+            }
+            for logs in byTopic() {
+                let topic = topic(of: logs, catalog[logs[0].topicPartition.topic])
+                topics[topic.name] = topic
+            }
+        } catch {
+            throw LogStoreError(error)
+        }
+        // A topic without any directory is still listed: its records are missing, not deleted.
+        for line in catalog.lines where topics[line.name] == nil {
+            topics[line.name] = TopicCore(
+                name: line.name, id: line.id,
+                partitions: Array(repeating: nil, count: line.partitions),
+                settings: line.settings)
+        }
+        if catalog != stored, !isClusterMember {
+            try catalog.write(in: directory.path, world.files)
+        }
+        return LogStore.State(topics: topics, catalog: catalog)
+    }
+
+    /// Does what a crash interrupted. Returns the topic's line in the new catalog, if it has one.
+    ///
+    /// - Parameter logs: those of the topic's name.
+    private func finish(
+        _ line: TopicCatalog.Line, _ logs: [Log]
+    ) throws(LogError) -> TopicCatalog.Line? {
+        let others = logs.contains { $0.topicID != line.id && $0.topicID != .zero }
+        if isClusterMember { return line.state == .live && !others && !logs.isEmpty ? line : nil }
+        switch line.state {
+        case .deleting:
+            try TopicLogs(directory).deleteLogs(of: line)
+            return nil
+        case .live, .creating:
+            // Somebody else has made a new topic of that name: the line is not about that one.
+            if others { return nil }
+            if line.state == .live {
+                // The cluster that has adopted the topic has deleted it.
+                if line.cluster != nil && logs.isEmpty { return nil }
+                return try TopicLogs(directory).finishAddingPartitions(line)
+            }
+            // Its creation had not begun, or was undone on a full disk.
+            if logs.isEmpty { return nil }
+            _ = try TopicCore.create(
+                line, in: directory, clock: world.clock, transactions)
+            var live = line
+            live.state = .live
+            return live
+        }
+    }
+
+    /// The directory's logs, a topic at a time, each by partition.
+    private func byTopic() -> [[Log]] {
+        var topics: [[Log]] = []
+        for log in directory.logs {
+            if topics.last?[0].topicPartition.topic == log.topicPartition.topic {
+                topics[topics.count - 1].append(log)
+            } else {
+                topics.append([log])
+            }
+        }
+        return topics
+    }
+
+    private func topic(of logs: [Log], _ line: TopicCatalog.Line?) -> TopicCore {
+        let name = logs[0].topicPartition.topic
+        let highest = logs.reduce(0) { max($0, Int($1.topicPartition.partition.rawValue)) }
+        // The number comes from a directory's name: no table may grow as large as that says.
+        let count = max(
+            line?.partitions ?? 0, min(highest + 1, TopicCatalog.partitionCounts.upperBound))
+        var partitions = [PartitionCore?](repeating: nil, count: count)
+        for log in logs {
+            let index = Int(log.topicPartition.partition.rawValue)
+            if index < count {
+                partitions[index] = PartitionCore(log, clock: world.clock, transactions)
+            }
+        }
+        let settings = line?.settings ?? TopicSettings()
+        let id = line?.id ?? logs.lazy.map(\.topicID).first { $0 != .zero } ?? .zero
+        let topic = TopicCore(name: name, id: id, partitions: partitions, settings: settings)
+        if isClusterMember {
+            for partition in topic.present { partition.storeLog.refuseAppends() }
+            return topic
+        }
+        for log in logs where log.topicID != id { restore(id, to: log, settings) }
+        topic.earlierCounts.withLock { $0 = line?.earlierCounts ?? [] }
+        topic.use(topic.settings)
+        return topic
+    }
+
+    /// Writes the id of a log anew that has lost it; what cannot be written is tried at the next
+    /// opening. Cursors know a topic by its id.
+    private func restore(_ id: TopicID, to log: Log, _ settings: TopicSettings) {
+        do throws(LogError) {
+            try directory.adoptLog(
+                log.topicPartition, topicID: id, configuration: settings.logConfiguration)
+            world.log(
+                .warn,
+                "log \(log.topicPartition) had no topic id: it now has that of the topic with its name"
+            )
+        } catch {
+            world.log(.warn, "topic id of log \(log.topicPartition): \(error)")
+        }
+    }
+}

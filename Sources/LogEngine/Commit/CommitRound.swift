@@ -1,0 +1,154 @@
+internal import ApusPrimitives
+
+/// One round of a group commit: those it is for, and what each of their logs has to sync.
+struct CommitRound {
+    /// A log's part. Its plan is nil where everything is on disk already.
+    private struct Part: Sendable {
+        let log: any Flushable
+        var depth: CommitDepth
+        var plan: FlushPlan?
+        /// The next `leader-epoch-checkpoint`, written under its temporary name.
+        var epochFile: (any File)?
+        var isGathered = false
+        var error: LogError?
+        var progress: CommitProgress?
+    }
+
+    private let waiters: [CommitWaiter]
+    /// In the order in which the logs were first waited for.
+    private var parts: [Part] = []
+    private var numbers: [ObjectIdentifier: Int] = [:]
+
+    init(_ waiters: [CommitWaiter]) {
+        self.waiters = waiters
+        for waiter in waiters {
+            if let number = numbers[ObjectIdentifier(waiter.log)] {
+                parts[number].depth = max(parts[number].depth, waiter.depth)
+            } else {
+                numbers[ObjectIdentifier(waiter.log)] = parts.count
+                parts.append(Part(log: waiter.log, depth: waiter.depth))
+            }
+        }
+    }
+
+    /// Gathers what is to be synced, log by log, until about `descriptors` are held; what is left of
+    /// a log, and the other logs, wait for the next round.
+    mutating func plan(descriptors: Int) {
+        var held = 0
+        for index in parts.indices where held < descriptors {
+            do throws(LogError) {
+                parts[index].plan = try parts[index].log.planFlush(
+                    parts[index].depth, descriptors: descriptors - held)
+                parts[index].isGathered = true
+                held += parts[index].plan?.syncCount ?? 0
+                parts[index].epochFile = try parts[index].log.stageEpochs()
+                if parts[index].epochFile != nil { held += 1 }
+            } catch {
+                parts[index].error = error
+            }
+        }
+    }
+
+    /// Writes the leader epochs of the records that were gathered: below the recovery point nothing
+    /// else brings them back. Where that fails the log's recovery point stays, and those who wait
+    /// for it hear of it.
+    mutating func writeEpochs(_ syncs: SharedSyncs) {
+        let staged = parts.indices.filter { parts[$0].epochFile != nil }
+        if staged.isEmpty { return }
+        run(staged, files: staged.count, syncs, isWhole: false) { (part) throws(LogError) in
+            try part.log.context.writing { () throws(FileError) in
+                try part.epochFile?.synchronize()
+            }
+        }
+        for index in staged where parts[index].error == nil {
+            do throws(LogError) {
+                try parts[index].log.installEpochs(
+                    isNameSynced: parts[index].plan?.syncsNames ?? false)
+            } catch {
+                parts[index].error = error
+            }
+        }
+    }
+
+    /// Syncs that would do, one for each file.
+    var syncCount: Int { parts.reduce(0) { $0 + ($1.plan?.syncCount ?? 0) } }
+
+    /// Syncs what was gathered, and no more once the directory is offline.
+    mutating func synchronize(_ syncs: SharedSyncs, isWhole: Bool) {
+        let planned = parts.indices.filter { parts[$0].plan != nil }
+        run(planned, files: syncCount, syncs, isWhole: isWhole) { (part) throws(LogError) in
+            do throws(FileError) {
+                try part.plan?.synchronize(part.log.context.world.files)
+            } catch  where error.isMissing && part.log.isShut {
+                // Deleted meanwhile: the directory has another name, and nobody will look for the
+                // records.
+                throw .closed(part.log.topicPartition)
+            } catch  where error.isOutOfDescriptors {
+                // Only the directory had to be opened: the files are synced.
+                part.log.noteUnsyncedNames()
+                throw .io(error)
+            } catch {
+                throw part.log.context.fail(error)
+            }
+        }
+    }
+
+    /// Syncs the files of the parts `chosen`: by `sync` for each of them, or with the whole file system.
+    /// With the directory offline `conclude` finds every log failed.
+    private mutating func run(
+        _ chosen: [Int], files: Int, _ syncs: SharedSyncs, isWhole: Bool,
+        _ sync: @escaping @Sendable (Part) throws(LogError) -> Void
+    ) {
+        guard let context = parts.first?.log.context, context.failure == nil else { return }
+        let errors = Guarded<[(index: Int, error: LogError)]>([])
+        do throws(FileError) {
+            try syncs.synchronize(files: files, inSteps: chosen.count, isWhole: isWhole) {
+                [parts] (step) throws(FileError) in
+                if let failure = context.failure { throw failure }
+                do throws(LogError) {
+                    try sync(parts[chosen[step]])
+                } catch {
+                    errors.withLock { $0.append((chosen[step], error)) }
+                }
+            }
+        } catch {
+            _ = context.fail(error)
+        }
+        for (index, error) in errors.withLock({ $0 }) { parts[index].error = error }
+    }
+
+    /// Takes note in each log of what was synced, and tells those who waited. Returns those whose
+    /// records another flush has to reach: not all of them were gathered, or what had been gathered
+    /// was cut meanwhile, and others took its place.
+    mutating func conclude() -> [CommitWaiter] {
+        for index in parts.indices where parts[index].isGathered && parts[index].error == nil {
+            do throws(LogError) {
+                parts[index].progress = try parts[index].log.finish(parts[index].plan)
+            } catch {
+                parts[index].error = error
+            }
+        }
+        var unresolved: [CommitWaiter] = []
+        for waiter in waiters {
+            guard let number = numbers[ObjectIdentifier(waiter.log)] else { continue }
+            if let error = parts[number].error {
+                waiter.resolve(error)
+                continue
+            }
+            guard let progress = parts[number].progress else {
+                unresolved.append(waiter)
+                continue
+            }
+            if waiter.target <= progress.flushedEnd {
+                waiter.resolve(nil)
+            } else if waiter.target > progress.end {
+                waiter.resolve(
+                    .offsetOutOfRange(
+                        requested: waiter.target, start: progress.start, end: progress.end))
+            } else {
+                unresolved.append(waiter)
+            }
+        }
+        return unresolved
+    }
+}

@@ -1,0 +1,18 @@
+internal import ApusPrimitives
+
+/// What a round of group commit needs from a log. A round calls the methods in the order of their
+/// declarations, and syncs files between them with no lock held.
+protocol Flushable: AnyObject, Sendable {
+    var topicPartition: TopicPartition { get }
+    var context: DirectoryContext { get }
+    /// The log is closed, or its directory is being renamed.
+    var isShut: Bool { get }
+
+    /// Returns nil if everything is on disk already.
+    func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan?
+    func stageEpochs() throws(LogError) -> (any File)?
+    func installEpochs(isNameSynced: Bool) throws(LogError)
+    /// The plan's files are synced, but their directory is not.
+    func noteUnsyncedNames()
+    func finish(_ plan: FlushPlan?) throws(LogError) -> CommitProgress
+}

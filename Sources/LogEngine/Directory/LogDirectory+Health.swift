@@ -1,0 +1,54 @@
+internal import ApusPrimitives
+internal import Synchronization
+
+/// Whether the directory's disk responds and has room.
+extension LogDirectory {
+    package static let probeName = ".apus-probe"
+    /// A full disk has room again when a twentieth of it is free, or this many bytes.
+    private static let enoughRoom = 64 << 20
+
+    /// A write failed for lack of space, and `checkRoom` has not found room since. Writes are still
+    /// attempted.
+    package var isFull: Bool { context.isFull.load(ordering: .relaxed) }
+
+    /// Calls `body` whenever the directory goes offline or becomes full. It is called from the thread
+    /// that was writing, possibly under a log's lock, so it must not block or use a log.
+    package func onTrouble(_ body: @escaping @Sendable () -> Void) {
+        context.troubleObserver.withLock { $0 = body }
+    }
+
+    /// Writes and syncs a small file. Blocks for as long as the disk hangs. A failure has the same effect
+    /// as that of any other write.
+    package func probe() {
+        guard !isOffline, isLocked else { return }
+        try? context.writing { () throws(FileError) in
+            let file = try context.world.files.open(path + "/" + Self.probeName, .create)
+            try file.write(Bytes("ok\n"), at: 0)
+            try file.synchronize()
+        }
+    }
+
+    /// Removes the deleted files that are due, and clears `isFull` if there is enough room. Blocks.
+    package func checkRoom() {
+        guard !isOffline, isLocked else { return }
+        runDeferredDeletions(now: context.world.clock.monotonic())
+        guard let (total, free) = try? context.world.files.capacity(path),
+            free > min(total / 20, Self.enoughRoom)
+        else { return }
+        context.isFull.store(false, ordering: .relaxed)
+    }
+
+    /// Removes deleted files now, before they are due. Returns whether there were any.
+    @discardableResult
+    package func removeDeletedFiles() -> Bool { context.removals.runAll(world: context.world) }
+
+    /// The names of the first hundred tails that were set aside here and not removed since. Blocks.
+    package var truncatedTails: [String] {
+        let files = context.world.files
+        let names = ((try? files.list(path)) ?? []).filter { name in
+            name.hasSuffix("-stray")
+                && (try? files.attributes("\(path)/\(name)/\(Log.tailMarker)")) != nil
+        }
+        return Array(names.prefix(100))
+    }
+}

@@ -1,0 +1,141 @@
+package import ApusPrimitives
+
+/// What is done for all logs from time to time, and at the end.
+extension LogDirectory {
+    /// The failure that took the directory offline; nil while it is well.
+    package var failure: FileError? { context.failure }
+    package var isOffline: Bool { context.isOffline }
+
+    /// Whether the checkpoints tell of committed records of a partition that has no log here.
+    package func missesRecords(of partition: TopicPartition) -> Bool {
+        log(partition) == nil && checkpoints.highWatermark[partition] ?? .zero > .zero
+    }
+
+    /// Retention, rolling and flushing by age, and the removals that are due. Blocks; for a
+    /// background thread, every few minutes.
+    ///
+    /// - Parameter expiresByAge: whether this replica decides which of a partition's records are too old.
+    /// - Returns: the partitions of which segments were deleted.
+    @discardableResult
+    package func housekeeping(
+        now: Timestamp, expiresByAge: (TopicPartition) -> Bool = { _ in true }
+    ) -> [TopicPartition] {
+        housekeeping(now: now, expiresByAge: expiresByAge, willDelete: nil)
+    }
+
+    /// - Parameter willDelete: is told the offset below which retention is about to delete a log's
+    ///   records. It is called with no lock held.
+    package func housekeeping(
+        now: Timestamp, expiresByAge: (TopicPartition) -> Bool,
+        willDelete: ((Log, Offset) -> Void)?
+    ) -> [TopicPartition] {
+        let logs = logs
+        var due: [Log] = []
+        var trimmed: [TopicPartition] = []
+        for log in logs {
+            attempt(log) { () throws(LogError) in
+                let outcome = try log.runHousekeeping(
+                    now: now, expiresByAge: expiresByAge(log.topicPartition), willDelete: willDelete
+                )
+                if outcome.isFlushDue { due.append(log) }
+                if outcome.isTrimmed { trimmed.append(log.topicPartition) }
+            }
+        }
+        for (log, error) in Log.flush(due) { logFailure(error, of: log) }
+        for log in logs { attempt(log) { () throws(LogError) in try log.closeIdleFiles() } }
+        runDeferredDeletions(now: context.world.clock.monotonic())
+        return trimmed
+    }
+
+    private func attempt(_ log: Log, _ work: () throws(LogError) -> Void) {
+        if isOffline { return }
+        do throws(LogError) { try work() } catch { logFailure(error, of: log) }
+    }
+
+    private func logFailure(_ error: LogError, of log: Log) {
+        // Deleted meanwhile.
+        if case .closed = error { return }
+        context.world.log(.warn, "housekeeping of log \(log.topicPartition): \(error)")
+    }
+
+    /// Removes files and directories whose delay is over.
+    package func runDeferredDeletions(now: MonotonicTime) {
+        context.removals.run(now: now, world: context.world)
+    }
+
+    /// Writes recovery points, log starts and high watermarks, each file durably and only if it
+    /// changed. After `close` nothing: the directory may have another owner.
+    package func writeCheckpoints() throws(LogError) {
+        try changes.withLock { (_) throws(LogError) in
+            guard isLocked else { return }
+            try replaceCheckpoints()
+        }
+    }
+
+    /// As `writeCheckpoints`, for the high watermarks alone.
+    package func writeHighWatermarks() throws(LogError) {
+        try changes.withLock { (_) throws(LogError) in
+            guard isLocked else { return }
+            try context.requireOnline()
+            try checkpoints.highWatermark.replace(context) { gather { $0.highWatermark } }
+        }
+    }
+
+    /// - Precondition: `changes` is held.
+    private func replaceCheckpoints() throws(LogError) {
+        try context.requireOnline()
+        try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
+        try checkpoints.logStart.replace(context) { gather { $0.start } }
+        try checkpoints.highWatermark.replace(context) { gather { $0.highWatermark } }
+        // Cleaning keeps this one.
+        try checkpoints.cleaner.replaceIfLost(context)
+    }
+
+    func gather(
+        _ value: ((recoveryPoint: Offset?, start: Offset?, highWatermark: Offset)) -> Offset?
+    ) -> [TopicPartition: Offset] {
+        var offsets: [TopicPartition: Offset] = [:]
+        for log in logs(where: { _ in true }) {
+            if let values = log.checkpointValues(), let offset = value(values) {
+                offsets[log.topicPartition] = offset
+            }
+        }
+        return offsets
+    }
+
+    /// Stops cleanly: everything on disk, checkpoints written, then the marker. The lock is let go
+    /// in any case; after a throw, and while a log is damaged, there is no marker, and the next
+    /// owner recovers. Nothing happens when it is closed already.
+    ///
+    /// - Parameter brokerEpoch: for the next registration (KIP-966); -1 for none.
+    package func close(brokerEpoch: BrokerEpoch = .none) throws(LogError) {
+        // A topic that is deleted meanwhile must not pass for a log that cannot be closed.
+        try changes.withLock { (_) throws(LogError) in
+            guard isLocked else { return }
+            let all = logs
+            defer {
+                for log in all { log.shut() }
+                state.withLock { state in
+                    state.logs = [:]
+                    state.lock = nil
+                }
+            }
+            try context.requireOnline()
+            // What came later would lie after the marker, unsynced.
+            for log in all { log.endAppends() }
+            // Nothing has to be written of those that nobody opened.
+            let open = all.filter(\.isOpen)
+            for log in open { try log.prepareToClose() }
+            if let failure = Log.flush(open).first { throw failure.error }
+            try replaceCheckpoints()
+            // With the marker the next owner would trust the damaged files.
+            if all.contains(where: { !$0.isSound }) { return }
+            try hooks.willMarkClean(context, open)
+            try context.writing { () throws(FileError) in
+                try context.files.replaceDurably(
+                    path + "/" + Self.markerName,
+                    with: Bytes("{\"version\":0,\"brokerEpoch\":\(brokerEpoch)}"), directory: path)
+            }
+        }
+    }
+}

@@ -1,0 +1,169 @@
+internal import ApusPrimitives
+
+/// One offset checkpoint of a directory as it is on disk, and the only writer of it.
+///
+/// Everything happens under this file's own lock, which may be taken before a log's lock and never
+/// while one is held.
+final class OffsetCheckpointFile: Sendable {
+    private struct Stored: Sendable {
+        var offsets: [TopicPartition: Offset]
+        /// The file says something else, whatever `offsets` are.
+        var isLost: Bool
+    }
+
+    private let kind: OffsetCheckpoint
+    private let directory: String
+    private let stored: Guarded<Stored>
+    /// The file could not be believed when the directory was opened, and counted as empty.
+    let wasLost: Bool
+
+    /// - Throws: `io` where the file may be whole and cannot be read now.
+    init(reading kind: OffsetCheckpoint, in directory: String, _ context: DirectoryContext)
+        throws(LogError)
+    {
+        self.kind = kind
+        self.directory = directory
+        var offsets: [TopicPartition: Offset]?
+        do throws(LogError) {
+            let path = directory + "/" + kind.rawValue
+            let bytes = try context.readSmallFile(path)
+            offsets = try OffsetCheckpoint.decode(bytes ?? .empty, file: path)
+        } catch .corrupt(let file, let position, let reason) {
+            let error = LogError.corrupt(file: file, position: position, reason: reason)
+            context.world.log(
+                .warn, "\(error): it is rebuilt from the logs; \(kind.consequence)")
+        }
+        wasLost = offsets == nil
+        stored = Guarded(Stored(offsets: offsets ?? [:], isLost: offsets == nil), rank: .checkpoint)
+    }
+
+    subscript(partition: TopicPartition) -> Offset? { stored.withLock { $0.offsets[partition] } }
+
+    /// Replaces the file with what `gather` returns, unless that is what it says already.
+    func replace(
+        _ context: DirectoryContext, gather: () -> [TopicPartition: Offset]
+    ) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            let offsets = gather()
+            if offsets == stored.offsets, !stored.isLost { return }
+            try write(offsets, context)
+            stored = Stored(offsets: offsets, isLost: false)
+        }
+    }
+
+    /// Writes the file again if it could not be believed, with what is known since.
+    func replaceIfLost(_ context: DirectoryContext) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            if stored.isLost { try change([], to: nil, &stored, context) }
+        }
+    }
+
+    /// Replaces what the file says for one partition.
+    ///
+    /// - Parameter offset: asked under the file's lock, so that nothing later is written before it;
+    ///   nil leaves the file as it is.
+    func set(
+        _ partition: TopicPartition, _ context: DirectoryContext,
+        to offset: () throws(LogError) -> Offset?
+    ) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            guard let offset = try offset(), stored.offsets[partition] != offset else { return }
+            try change([partition], to: offset, &stored, context)
+        }
+    }
+
+    /// Replaces what the file says for one partition where it does not reach `offset`, as `set`.
+    func raise(
+        _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext,
+        by current: () throws(LogError) -> Offset?
+    ) throws(LogError) {
+        if let stored = self[partition], stored >= offset { return }
+        try set(partition, context, to: current)
+    }
+
+    /// Makes sure the file does not say more than `offset` for a partition.
+    func lower(
+        _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext
+    ) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            guard let before = stored.offsets[partition], before > offset else { return }
+            try change([partition], to: offset, &stored, context)
+        }
+    }
+
+    /// The same for many partitions, with one write at most.
+    func lower(to ends: [TopicPartition: Offset], _ context: DirectoryContext) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            let lowered = ends.filter { stored.offsets[$0.key] ?? .zero > $0.value }
+            if lowered.isEmpty { return }
+            let offsets = stored.offsets.merging(lowered) { $1 }
+            try write(offsets, context)
+            stored = Stored(offsets: offsets, isLost: false)
+        }
+    }
+
+    /// Takes partitions out of the file: what it says was about logs of the same names that are
+    /// gone.
+    func forget(
+        _ partitions: [TopicPartition], _ context: DirectoryContext
+    ) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            let known = partitions.filter { stored.offsets[$0] != nil }
+            if !known.isEmpty { try change(known, to: nil, &stored, context) }
+        }
+    }
+
+    /// Changes the table in place, and back where the file cannot be written.
+    private func change(
+        _ partitions: [TopicPartition], to offset: Offset?, _ stored: inout Stored,
+        _ context: DirectoryContext
+    ) throws(LogError) {
+        let before = partitions.map { stored.offsets[$0] }
+        for partition in partitions { stored.offsets[partition] = offset }
+        do throws(LogError) {
+            try write(stored.offsets, context)
+            stored.isLost = false
+        } catch {
+            for (partition, offset) in zip(partitions, before) {
+                stored.offsets[partition] = offset
+            }
+            throw error
+        }
+    }
+
+    private func write(
+        _ offsets: [TopicPartition: Offset], _ context: DirectoryContext
+    ) throws(LogError) {
+        let sorted = offsets.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        try context.writing { () throws(FileError) in
+            try context.files.replaceDurably(
+                directory + "/" + kind.rawValue, with: OffsetCheckpoint.encode(sorted),
+                directory: directory)
+        }
+    }
+}
+
+/// The checkpoints that logs and their directory share.
+struct DirectoryCheckpoints: Sendable {
+    let recoveryPoint: OffsetCheckpointFile
+    let logStart: OffsetCheckpointFile
+    let highWatermark: OffsetCheckpointFile
+    let cleaner: OffsetCheckpointFile
+
+    init(reading directory: String, _ context: DirectoryContext) throws(LogError) {
+        recoveryPoint = try OffsetCheckpointFile(
+            reading: .recoveryPoint, in: directory, context)
+        logStart = try OffsetCheckpointFile(reading: .logStart, in: directory, context)
+        highWatermark = try OffsetCheckpointFile(
+            reading: .highWatermark, in: directory, context)
+        cleaner = try OffsetCheckpointFile(reading: .cleaner, in: directory, context)
+    }
+
+    func forget(
+        _ partitions: [TopicPartition], _ context: DirectoryContext
+    ) throws(LogError) {
+        for file in [recoveryPoint, logStart, highWatermark, cleaner] {
+            try file.forget(partitions, context)
+        }
+    }
+}

@@ -1,0 +1,198 @@
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// What is done with a log after a crash.
+extension LogLoader {
+    /// The segment that holds the recovery point; where that is its beginning the one before, which
+    /// was left after its records had been flushed: the last entries of its indexes may be torn.
+    func firstToScan(_ contents: LogContents) -> Int {
+        guard let index = contents.segmentIndex(for: plan.recoveryPoint) else { return 0 }
+        let begins = contents.segments[index].baseOffset == plan.recoveryPoint
+        return begins ? max(index - 1, 0) : index
+    }
+
+    /// Checks the segments that reach beyond the recovery point and cuts the log at the first batch
+    /// there that is not whole.
+    mutating func recover(
+        _ contents: inout LogContents, isSynced: Bool, _ scanned: (Int) -> Void
+    ) throws(LogError) {
+        let first = firstToScan(contents)
+        var index = first
+        var end = contents.segments[first].baseOffset
+        // The epochs go to disk before the records do: the checkpoint knows all leaders of what was
+        // flushed, and the batches' epochs, covered by no checksum, are not asked. Above that, it
+        // may know leaders whose records were lost.
+        let flushed = contents.epochs.entries.isEmpty ? .zero : plan.recoveryPoint
+        contents.epochs.truncate(toEnd: flushed)
+        if first == contents.activeIndex, flushed == plan.recoveryPoint,
+            try contents.segments[first].isComplete(
+                endingAt: flushed, indexInterval: configuration.indexIntervalBytes, context)
+        {
+            if !isSynced { contents.segments[first].distrust() }
+            try context.reading { () throws(FileError) in
+                try contents.segments[first].opened(files).releaseReserved()
+            }
+            scanned(contents.segments[first].size)
+            contents.endOffset = flushed
+            return
+        }
+        let settled = settledEnd
+        while index < contents.segments.count {
+            if index > first, end != contents.segments[index].baseOffset,
+                try !bridge(from: end, toSegment: index, &contents)
+            {
+                try removeSegments(from: index, &contents)
+                break
+            }
+            if !isSynced { contents.segments[index].distrust() }
+            var epochs = contents.epochs
+            var hasGaps = contents.hasCopiedGaps
+            var next: Offset?
+            let scan = try contents.segments[index].scanForDamage(
+                trusted: plan.recoveryPoint, before: contents.successor(ofSegment: index), context,
+                configuration
+            ) { header in
+                if header.baseOffset >= flushed {
+                    epochs.find(header.partitionLeaderEpoch, from: header.baseOffset)
+                }
+                // What a leader appends has no gaps before cleaning has been there.
+                if let next, header.baseOffset > next, next >= settled { hasGaps = true }
+                next = header.nextOffset
+            }
+            contents.epochs = epochs
+            contents.hasCopiedGaps = hasGaps
+            end = scan.nextOffset
+            scanned(contents.segments[index].size)
+            if let reason = scan.damage {
+                try cut(index, scan, reason, &contents)
+                break
+            }
+            try context.writing { () throws(FileError) in
+                try contents.segments[index].opened(files).releaseReserved()
+                // A segment that was left has its greatest timestamp last.
+                if index < contents.activeIndex {
+                    try contents.segments[index].appendTimeEntry(files)
+                    try contents.segments[index].writeIndexes(files)
+                }
+            }
+            try context.indexing { () throws(FileError) in
+                try contents.segments[index].writeIndexes(files)
+            }
+            index += 1
+        }
+        contents.endOffset = end
+        if end < plan.recoveryPoint {
+            guard configuration.toleratesLoss else {
+                let last = contents.segments[contents.activeIndex]
+                throw .corrupt(
+                    file: last.path(.log), position: last.size,
+                    reason: "the log ends at offset \(end), though it had been flushed up to "
+                        + "\(plan.recoveryPoint)")
+            }
+            report(.endsBelowRecoveryPoint(end: end, recoveryPoint: plan.recoveryPoint))
+        }
+    }
+
+    /// Finds the leaders of batches before those that the checkpoint knows: records that were
+    /// deleted are back, because the log's new start was not on disk.
+    func recallEpochs(_ contents: inout LogContents) throws(LogError) {
+        let start = contents.startOffset
+        let known = contents.epochs.entries.first?.start ?? contents.endOffset
+        guard start < known, let first = contents.segmentIndex(for: start) else { return }
+        var epochs = LeaderEpochs()
+        for index in first..<contents.segments.count
+        where contents.segments[index].baseOffset < known {
+            _ = try contents.segments[index].walk(from: 0, context) { (found, _) throws(LogError) in
+                let header = found.header
+                if header.lastOffset >= start {
+                    epochs.assign(header.partitionLeaderEpoch, from: max(header.baseOffset, start))
+                }
+                return header.nextOffset < known
+            }
+        }
+        for entry in contents.epochs.entries { epochs.assign(entry.epoch, from: entry.start) }
+        contents.epochs = epochs
+    }
+
+    /// Bytes of the segments that reach beyond `recoveryPoint`; none where that cannot be told.
+    static func bytesToRecover(
+        in directory: String, from recoveryPoint: Offset, _ files: any FileSystem
+    ) -> Int {
+        guard let names = try? files.list(directory) else { return 0 }
+        // Names are sorted, so segments are in the order of their offsets.
+        let segments = names.compactMap { (name) -> (base: Offset, name: String)? in
+            guard case .live(let base, .log) = LogFileName(name) else { return nil }
+            return (base, name)
+        }
+        let first = segments.lastIndex { $0.base <= recoveryPoint } ?? 0
+        return segments.dropFirst(first).reduce(0) { sum, segment in
+            sum + ((try? files.attributes(directory + "/" + segment.name))?.size ?? 0)
+        }
+    }
+
+    private mutating func cut(
+        _ index: Int, _ scan: SegmentScan, _ reason: String, _ contents: inout LogContents
+    ) throws(LogError) {
+        let path = contents.segments[index].path(.log)
+        guard scan.nextOffset >= plan.recoveryPoint else {
+            throw .corrupt(file: path, position: scan.end, reason: reason)
+        }
+        if plan.isRecoveryPointLost,
+            let next = try wholeBatch(after: scan.end, ofSegment: index, contents)
+        {
+            flushedUpTo = next
+            throw .corrupt(
+                file: path, position: scan.end,
+                reason: "\(reason), and whole batches follow from offset \(next) on")
+        }
+        try refuseOldFormat(contents.segments[index], at: scan.end)
+        let lost = contents.segments[index].size - scan.end
+        let isPartial = try contents.segments[index].ends(withinBatchAt: scan.end, context)
+        try context.committing { () throws(FileError) in
+            try contents.segments[index].cut(to: scan.end, files)
+        }
+        try context.indexing { () throws(FileError) in
+            try contents.segments[index].writeIndexes(files)
+        }
+        report(
+            .cut(file: path, position: scan.end, bytes: lost, reason: reason, isPartial: isPartial))
+        try removeSegments(from: index + 1, &contents)
+    }
+
+    /// The first offset of what is whole after a damaged place; nil where nothing is.
+    private func wholeBatch(
+        after position: Int, ofSegment index: Int, _ contents: LogContents
+    ) throws(LogError) -> Offset? {
+        let path = contents.segments[index].path(.log)
+        let step = try context.reading { () throws(FileError) in
+            var reader = try BatchReader(path, from: position, files: files)
+            return try reader.next()
+        }
+        if case .damage(let damage) = step, let next = damage.nextOffset { return next }
+        return contents.segments[(index + 1)...].first { $0.size > 0 }?.baseOffset
+    }
+
+    /// What is no batch may be a message of an older format: whole, and not to be cut off.
+    private func refuseOldFormat(_ segment: Segment, at position: Int) throws(LogError) {
+        let path = segment.path(.log)
+        let format = try context.reading { () throws(FileError) in
+            try OldMessage.format(
+                in: try files.open(path, .read), at: position, end: segment.size)
+        }
+        guard let format else { return }
+        throw .corrupt(file: path, position: position, reason: OldMessage.refusal(of: format))
+    }
+
+    private mutating func removeSegments(
+        from index: Int, _ contents: inout LogContents
+    ) throws(LogError) {
+        while contents.segments.count > index {
+            let segment = contents.segments.removeLast()
+            try context.committing { () throws(FileError) in
+                try files.removeIfPresent(segment.paths)
+            }
+            report(.removedSegment(file: segment.path(.log), bytes: segment.size))
+        }
+        contents.hasUnsyncedNames = true
+    }
+}
