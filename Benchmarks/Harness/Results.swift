@@ -30,7 +30,7 @@ struct Results {
 
             Written by `\(command)` on \(Self.machine()). Do not edit.
             The limit is the least that the machine must do for the same work, measured in the same run.
-            Between machines, compare ratios. [Performance](../docs/performance.md) explains the method.
+            Between machines, compare ratios. [Performance](../docs/reference/performance.md) explains the method.
 
             | scenario | what | ours | limit | ratio | unit | budget | |
             |---|---|---:|---:|---:|---|---|---|

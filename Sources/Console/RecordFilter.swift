@@ -3,7 +3,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSecurity
 
-/// What was typed into the search field: terms that must all match. See docs/console.md.
+/// What was typed into the search field: terms that must all match. See docs/operating/console.md.
 struct RecordFilter: Sendable {
     private static let termLimit = 8
     /// A longer value is not read as JSON.

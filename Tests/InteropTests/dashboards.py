@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """A real Prometheus scrapes three nodes, and evaluates dashboards and alert rules.
 
-Every query must bring a number: those of docs/grafana-dashboard.json, of Kafka Exporter's dashboard,
+Every query must bring a number: those of docs/operating/grafana-dashboard.json, of Kafka Exporter's dashboard,
 and of Strimzi's for Kafka but for its panels about the JVM and Kubernetes. The rules of
-docs/alerts.yml must be quiet while the cluster is healthy, and notice when nodes are lost.
+docs/operating/alerts.yml must be quiet while the cluster is healthy, and notice when nodes are lost.
 """
 
 import argparse
@@ -25,7 +25,7 @@ from confluent_kafka.admin import NewTopic
 from feeding import Feeding
 from harness import Context, require, scratch_folder
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs" / "operating"
 TOPIC = "orders"
 #: What Grafana fills in.
 VARIABLES = {"$job": "apus", "$topic": TOPIC, "$__rate_interval": "1m"}

@@ -58,7 +58,7 @@ struct TransactionFieldTests {
         #expect(try producer.send(["a"], to: "t") == 0)
         #expect(try producer.end(commit: true) == 0)
         #expect(try producer.send(["b"], to: "t") == 0)
-        // docs/transactions.md warns of it. What follows is refused, not committed by itself.
+        // docs/operating/transactions.md warns of it. What follows is refused, not committed by itself.
         #expect(try lateEnd(of: producer, by: producer.producer) == 0)
         try eventually { try client.committedValues("t").values == ["a", "b"] }
         #expect(try producer.produce(["c"], to: "t") == ErrorCode.invalidTxnState.rawValue)

@@ -25,9 +25,10 @@ struct GuideTests {
     @Test(
         "each piece of Swift in a guide is part of a program in Examples",
         arguments: [
-            "README.md", "docs/embedding.md", "docs/client.md", "docs/client-producing.md",
-            "docs/client-consuming.md", "docs/nodes.md", "docs/backups.md",
-            "docs/embedding-types.md", "docs/embedding-keys.md",
+            "README.md", "docs/library/store.md", "docs/client/guide.md",
+            "docs/client/producing.md", "docs/client/consuming.md",
+            "docs/library/embedded-broker.md", "docs/library/store-backups.md",
+            "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
         ])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))

@@ -111,7 +111,7 @@ final class ClusterProducer: @unchecked Sendable {
         link.askLeader(of: partition, request, version: 12) { [weak self] result in
             let response = try? result.get().responses.first?.partitionResponses.first
             self?.trace(batch, sentTo: leader, response)
-            // A deposed leader lacks what its successors accepted: see docs/limits.md.
+            // A deposed leader lacks what its successors accepted: see docs/reference/limits.md.
             if isDeposed, response?.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue {
                 self?.scene.judge.excuse(.deposedLeaderRefusesSequence)
                 self?.repeatLater()

@@ -1,4 +1,4 @@
-/// How a command ends. Every code of `apus` stands here, and in docs/command-line.md.
+/// How a command ends. Every code of `apus` stands here, and in docs/reference/command-line.md.
 enum ExitCode: Sendable, Equatable {
     /// Done; of `log verify`: sound.
     case success

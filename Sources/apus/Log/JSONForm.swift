@@ -3,7 +3,7 @@ internal import ApusRecordFormat
 internal import ApusWireProtocol
 internal import LogCore
 
-/// One JSON object a line. The fields of each are in docs/storage.md.
+/// One JSON object a line. The fields of each are in docs/operating/storage.md.
 struct JSONForm: DumpForm {
     let output: Output
 

@@ -27,19 +27,21 @@ BROKER = "brokerd --override group.initial.rebalance.delay.ms=0"
 # broken clusters, so they have cases of their own.
 PAGES = {
     "README.md": "",
-    "docs/install.md": "",
-    "docs/cluster.md": "",
-    "docs/balancing.md": BROKER,
-    "docs/storage.md": BROKER,
-    "docs/durability.md": BROKER,
-    "docs/transactions.md": f"{BROKER}\n{shlex.join([sys.executable, '-c', OPEN_TRANSACTION])}",
-    "docs/share-groups.md": BROKER,
-    "docs/security.md": "",
-    "docs/monitoring.md": "",
-    "docs/command-line.md": BROKER,
-    "docs/backup.md": BROKER,
-    "docs/console.md": "",
-    "docs/compatibility.md": BROKER,
+    "docs/operating/install.md": "",
+    "docs/operating/cluster.md": "",
+    "docs/operating/balancing.md": BROKER,
+    "docs/operating/storage.md": BROKER,
+    "docs/operating/durability.md": BROKER,
+    "docs/operating/transactions.md": (
+        f"{BROKER}\n{shlex.join([sys.executable, '-c', OPEN_TRANSACTION])}"
+    ),
+    "docs/operating/share-groups.md": BROKER,
+    "docs/operating/security.md": "",
+    "docs/operating/monitoring.md": "",
+    "docs/reference/command-line.md": BROKER,
+    "docs/operating/cluster-backups.md": BROKER,
+    "docs/operating/console.md": "",
+    "docs/reference/compatibility.md": BROKER,
 }
 
 
@@ -104,7 +106,7 @@ def is_known(command: str, directory: Path) -> bool:
 @case("manual: commands that are not run name existing scripts and flags", own_process=True)
 def mentioned_commands_exist(context: Context) -> None:
     unknown = []
-    for path in [guides.ROOT / "README.md", *sorted(guides.ROOT.glob("docs/*.md"))]:
+    for path in [guides.ROOT / "README.md", *sorted(guides.ROOT.glob("docs/**/*.md"))]:
         page = path.read_text()
         run = set()
         if str(path.relative_to(guides.ROOT)) in PAGES:

@@ -1,4 +1,4 @@
-"""The recovery procedures of docs/runbook.md, with the commands taken from that page.
+"""The recovery procedures of docs/operating/runbook.md, with the commands taken from that page.
 
 A case does what the prose says, such as stopping a node, and runs the section's `sh` blocks in order.
 """
@@ -17,7 +17,7 @@ from clients.apus import Apus
 from cluster import Cluster, free_ports
 from harness import Context, Skip, case, require
 
-RUNBOOK = Path(__file__).resolve().parents[3] / "docs" / "runbook.md"
+RUNBOOK = Path(__file__).resolve().parents[3] / "docs" / "operating" / "runbook.md"
 RECORDS = [f"order {number}" for number in range(50)]
 SETTINGS = {
     "controller.listener.names": "CONTROLLER",

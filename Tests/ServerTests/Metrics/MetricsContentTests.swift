@@ -384,7 +384,7 @@ struct MetricsContentTests {
         #expect(listed == groups)
     }
 
-    @Test("docs/monitoring.md lists what is shown, and nothing else")
+    @Test("docs/operating/monitoring.md lists what is shown, and nothing else")
     func documented() throws {
         let fixture = try broker()
         let client = try fixture.connect()
@@ -392,7 +392,7 @@ struct MetricsContentTests {
         try client.commit("g", "t", [(0, 0)])
         let shown = try fixture.scrape().families.sorted()
         let root = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(4)
-        let path = root.joined(separator: "/") + "/docs/monitoring.md"
+        let path = root.joined(separator: "/") + "/docs/operating/monitoring.md"
         let text = try #require(PosixFileSystem().readAll(path, limit: 1 << 20).text)
         let cells = text.split(separator: "\n").filter { line in
             ["kafka_", "process_", "apus_"].contains { line.hasPrefix("| `\($0)") }
