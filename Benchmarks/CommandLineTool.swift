@@ -3,22 +3,43 @@ internal import Glibc
 
 /// `Benchmarks list` and `Benchmarks NAME…`.
 enum CommandLineTool {
-    static let scenarios: [any Scenario] = [
-        NetworkScenario(), ProduceScenario(), ProduceValidationScenario(), FetchScenario(),
-        TLSFetchScenario(), TLSHandshakeScenario(),
-        SmallRequestsScenario(), StartupScenario(), IdleScenario(), LogAppendScenario(),
-        DurableAppendScenario(),
-        CrashStartScenario(),
-        RecoveryScenario(), PartitionScaleScenario(), MetadataScaleScenario(),
-        BalancePlanScenario(),
-        RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario(),
-        ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario(),
-        GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
-        GroupConsumeScenario(), ShareScenario(), TransactionsScenario(),
-        ReplicationScenario.latency, ReplicationScenario.throughput, ReplicationScenario.idle,
-        SequentialReplicationScenario(), ReplicatedTransactionsScenario(),
-        FailoverScenario(), CostsScenario(),
+    static let subjects = [
+        Subject(
+            "Producing and fetching",
+            [
+                NetworkScenario(), ProduceScenario(), ProduceValidationScenario(), FetchScenario(),
+                TLSFetchScenario(), TLSHandshakeScenario(), SmallRequestsScenario(),
+            ]),
+        Subject("Starting and idling", [StartupScenario(), IdleScenario()]),
+        Subject(
+            "The storage engine",
+            [
+                LogAppendScenario(), DurableAppendScenario(), RecoveryScenario(),
+                PartitionScaleScenario(),
+            ]),
+        Subject(
+            "The embedded store",
+            [RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario()]),
+        Subject("Metadata and balancing", [MetadataScaleScenario(), BalancePlanScenario()]),
+        Subject(
+            "Growth", [ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario()]),
+        Subject(
+            "Groups",
+            [
+                GroupLoadScenario(), GroupSettleScenario(), GroupHeartbeatScenario(),
+                GroupConsumeScenario(), ShareScenario(),
+            ]),
+        Subject("Transactions", [TransactionsScenario(), ReplicatedTransactionsScenario()]),
+        Subject(
+            "Replication",
+            [
+                ReplicationScenario.latency, ReplicationScenario.throughput,
+                ReplicationScenario.idle, SequentialReplicationScenario(),
+            ]),
+        Subject("Crashes and failover", [CrashStartScenario(), FailoverScenario()]),
+        Subject("Instructions and allocations", [CostsScenario()]),
     ]
+    static let scenarios = subjects.flatMap(\.scenarios)
 
     /// What a name that stands for several scenarios makes them begin with.
     private static let families = [
@@ -29,8 +50,9 @@ enum CommandLineTool {
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
         The name `log` stands for all that begin with `logcore-`, so do `groups`, `growth` and `replication`.
-          --results         replace \(Results.path) with the table of this run
-          --rounds N        repeat each measurement N times; the best counts (3)
+          --results         replace \(Results.path) with these figures
+          --runs N          run the scenarios N times, for each figure's spread (3 with --results, else 1)
+          --rounds N        in a run, repeat each measurement N times; the best counts (3)
           --scale X         multiply the amounts of data by X (1)
           --directory PATH  where files are written while measuring (/tmp)
           --brokerd PATH    the broker to measure (beside this executable)
@@ -51,15 +73,16 @@ enum CommandLineTool {
         var bench = Workbench()
         var names: [String] = []
         var writesResults = false
+        var runs: Int?
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             switch argument {
             case "--results": writesResults = true
-            case "--rounds":
-                guard let rounds = rest.popFirst().flatMap({ Int($0) }), rounds > 0 else {
+            case "--rounds", "--runs":
+                guard let count = rest.popFirst().flatMap({ Int($0) }), count > 0 else {
                     return complain(usage, status: 2)
                 }
-                bench.rounds = rounds
+                if argument == "--runs" { runs = count } else { bench.rounds = count }
             case "--scale":
                 guard let scale = rest.popFirst().flatMap({ Double($0) }), scale > 0 else {
                     return complain(usage, status: 2)
@@ -86,7 +109,9 @@ enum CommandLineTool {
         if arguments.isEmpty { return complain(usage, status: 2) }
         if names.isEmpty { names = scenarios.map(\.name) }
         let command = "scripts/bench " + arguments.joined(separator: " ")
-        return measure(names, bench, command: writesResults ? command : nil)
+        // A whole run comes between two samples of a figure, so a spread includes slow drift.
+        let schedule = repeatElement(names, count: runs ?? (writesResults ? 3 : 1)).flatMap { $0 }
+        return measure(schedule, bench, command: writesResults ? command : nil)
     }
 
     private static func measure(_ names: [String], _ bench: Workbench, command: String?) -> CInt {
@@ -105,13 +130,13 @@ enum CommandLineTool {
                     status = complain("\(name): over a threshold", status: 1)
                 }
             } catch {
-                results.failed.append(name)
+                results.failed.insert(name)
                 status = complain("\(name): \(error)", status: 1)
             }
         }
         guard let command else { return status }
         do throws(BenchmarkFailed) {
-            try results.write(command: command)
+            try results.write(subjects, command: command)
             return status
         } catch { return complain("\(error)", status: 1) }
     }
