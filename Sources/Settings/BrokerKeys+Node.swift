@@ -30,9 +30,9 @@ extension ConfigurationKey {
             "cordoned.log.dirs", .list, default: "", .medium, update: .clusterWide,
             """
             Entries of log.dirs that get no new partitions; * for all. Their existing partitions \
-            are still served. A broker whose directories are all cordoned gets no new replicas, \
-            but only if this was set dynamically, because the controller cannot see the broker's \
-            file.
+            are still served. A broker whose directories are all cordoned gets no new replicas. \
+            If this is set in the broker's file, the controller learns of it only from \
+            metadata.version 4.3-IV0 on, and never on a single node.
             """),
         .init(
             "metadata.log.dir", .string, default: nil, .high,
