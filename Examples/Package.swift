@@ -28,6 +28,10 @@ let package = Package(
             ]),
         .executableTarget(
             name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),
+        // A package of its own, to be copied. It is named here so that the tests compile it.
+        .executableTarget(
+            name: "Starter", dependencies: [.product(name: "LogCore", package: "apus")],
+            path: "Starter/Sources/Starter"),
         .target(name: "Server", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Client", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Networking", dependencies: [.product(name: "LogCore", package: "apus")]),

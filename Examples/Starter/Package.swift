@@ -1,0 +1,11 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+let package = Package(
+    name: "Starter",
+    dependencies: [.package(name: "apus", path: "../..")],
+    targets: [
+        .executableTarget(
+            name: "Starter", dependencies: [.product(name: "LogCore", package: "apus")])
+    ]
+)
