@@ -87,7 +87,7 @@ def is_known(command: str, directory: Path) -> bool:
         if not script.is_file():
             return False
         # These hand their flags on to other programs.
-        if program in ("scripts/run", "scripts/interop", "scripts/bench"):
+        if program in ("scripts/run", "scripts/interop", "scripts/bench", "scripts/simulate"):
             flags = flags[:1] if program == "scripts/interop" else []
         text = script.read_text() + (guides.ROOT / "Tests/InteropTests/run.py").read_text()
     elif program == "brokerd":
