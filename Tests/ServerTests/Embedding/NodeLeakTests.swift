@@ -1,8 +1,8 @@
 import ApusCoordination
-import ApusLogEngine
 import ApusPrimitives
 import ApusWireProtocol
 import Glibc
+import LogCore
 import Testing
 
 @testable import ApusServer

@@ -1,8 +1,8 @@
-import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
 import ApusServer
 import ApusWireProtocol
+import LogCore
 import Testing
 
 @Suite("A node inside a program starts and stops", .timeLimit(.minutes(5)))
