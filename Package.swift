@@ -192,7 +192,7 @@ let package = Package(
             "ApusTests",
             [
                 "apus", "ApusBrokerHarness", "ApusClient", "ApusSecurity", "ApusWireProtocol",
-                "LogCore",
+                "LogCore", "ApusLogShapes",
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("TidyTests", []),

@@ -5,6 +5,12 @@ extension Admin {
     /// A share group's start offsets with their lag. Partitions in which it has not started are left
     /// out, and so are those of deleted topics.
     package func shareOffsets(of group: String) async throws -> [TopicPartition: CommittedOffset] {
+        try await sharePartitions(of: group).filter { $0.value.offset >= .zero }
+    }
+
+    /// The same, and with offset -1 the partitions that the group has, but has not started in.
+    package func sharePartitions(of group: String) async throws -> [TopicPartition: CommittedOffset]
+    {
         var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
         (asked.groupId, asked.topics) = (group, nil)
         var request = DescribeShareGroupOffsetsRequest()
@@ -23,7 +29,6 @@ extension Admin {
                     if part.errorCode == ErrorCode.unknownTopicOrPartition.rawValue { continue }
                     try ClientError.check(
                         part.errorCode, "partition \(partition)", reason: part.errorMessage)
-                    if part.startOffset < 0 { continue }
                     offsets[partition] = CommittedOffset(
                         offset: Offset(part.startOffset), lag: part.lag < 0 ? nil : part.lag)
                 }

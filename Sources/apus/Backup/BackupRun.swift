@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// An attempt has four steps:
 ///
 /// 1. List the topics, and copy their records up to the last stable offsets. This may take hours.
-/// 2. Take `LogSamples`.
+/// 2. Read the start offsets of share groups, and then take `LogSamples`.
 /// 3. Copy up to the last sample, which waits for the transactions that are open in it.
 /// 4. Ask `TransactionCut` which of the latest transactions to leave out.
 ///
@@ -84,8 +84,7 @@ struct BackupRun {
                 previous, directory, transactionWait: request.transactionWait,
                 acceptsLoss: request.acceptsPartialLoss, session))
         try await run.markUnusableRecords()
-        run.copier.backup.settings = try await ClusterSettings(
-            of: Admin(session.cluster), note: session.note)
+        run.copier.backup.settings = try await ClusterSettings(of: Admin(session.cluster))
         try await run.copyConsistently()
         try run.commit()
         for name in run.copier.topicsThatMayLackTombstones(at: session.cluster.clock.wall()) {
@@ -171,6 +170,8 @@ struct BackupRun {
         try await copier.copy(to: stable)
 
         let time = cluster.clock.wall()
+        // Before the samples, so that no group is ahead of the records.
+        let shareStarts = try await readShareStarts(in: partitions)
         let affordable = Self.sampledOffsets / max(partitions.count, 1)
         let samples = try await LogSamples(
             max(min(count, affordable), Self.sampleCounts.lowerBound), of: partitions, cluster)
@@ -184,8 +185,33 @@ struct BackupRun {
                 producers[.none] = samples.ends[partition]?.first
             }
             copier.backup[partition].excluded = producers
+            copier.backup[partition].shareStarts = shareStarts[partition] ?? [:]
         }
         copier.backup.time = time
+    }
+
+    /// By partition and group.
+    private func readShareStarts(in partitions: [TopicPartition]) async throws -> [TopicPartition:
+        [ExactString: Offset]]
+    {
+        let listing = try await Admin(cluster).listGroups()
+        if let failure = listing.failures.first { throw failure }
+        var starts: [TopicPartition: [ExactString: Offset]] = [:]
+        for group in listing.groups where group.isShareGroup {
+            do {
+                let known = try await Admin(cluster).sharePartitions(of: group.id)
+                let topics = Set(known.keys.map(\.topic))
+                for partition in partitions where topics.contains(partition.topic) {
+                    // The group would start at 0 in a partition that was added while it had no members.
+                    let start = known[partition]?.offset ?? .zero
+                    if start >= .zero { starts[partition, default: [:]][group.id.exact] = start }
+                }
+            } catch let error as ClientError where error.code == .unsupportedVersion {
+                session.note("share groups are switched off, so the backup lacks their progress")
+                return [:]
+            }
+        }
+        return starts
     }
 
     private func listTopics() async throws -> [ClusterMetadata.Topic] {

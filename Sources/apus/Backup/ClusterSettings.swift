@@ -26,8 +26,7 @@ struct ClusterSettings: Sendable {
 }
 
 extension ClusterSettings {
-    /// - Parameter note: is told what the backup cannot keep.
-    init(of admin: Admin, note: (String) -> Void) async throws {
+    init(of admin: Admin) async throws {
         self.init()
         for setting in try await admin.settings(of: .allBrokers) where setting.source == .own {
             allBrokers[setting.name] = setting.value
@@ -35,13 +34,6 @@ extension ClusterSettings {
         }
         let listing = try await admin.listGroups()
         if let failure = listing.failures.first { throw failure }
-        let shared = listing.groups.filter(\.isShareGroup)
-        if let first = shared.first {
-            let others = shared.count > 1 ? " and \(shared.count - 1) more" : ""
-            note(
-                "the backup does not keep how far share groups have come (\"\(first.id)\"\(others)); "
-                    + "after a restore, set where they start with apus group reset-offsets --share")
-        }
         for group in listing.groups {
             let found = try await Self.ifSupported {
                 try await admin.settings(of: .group(group.id))

@@ -14,6 +14,15 @@ internal import Testing
 
     init() throws { source = try Desk.forBackups() }
 
+    private func unpack(_ sample: String) throws {
+        let archive = fixture("stored-5b104f76/5b104f76-\(sample)-clean.tar.xz")
+        let tar = try Process.run(
+            URL(fileURLWithPath: "/usr/bin/env"),
+            arguments: ["tar", "-xf", archive, "-C", source.place.path])
+        tar.waitUntilExit()
+        try #require(tar.terminationStatus == 0)
+    }
+
     @Test("one damaged, emptied or missing manifest loses nothing", arguments: names)
     func oneDamaged(name: String) async throws {
         for topic in ["a", "gone"] { await source("produce \(topic)", input: "1\n2\n") }
@@ -64,12 +73,7 @@ internal import Testing
 
     @Test("a stored backup restores, is written back byte for byte, and can be continued")
     func storedBackup() async throws {
-        let archive = fixture("stored-5b104f76/5b104f76-backup-clean.tar.xz")
-        let tar = try Process.run(
-            URL(fileURLWithPath: "/usr/bin/env"),
-            arguments: ["tar", "-xf", archive, "-C", source.place.path])
-        tar.waitUntilExit()
-        try #require(tar.terminationStatus == 0)
+        try unpack("backup")
         let restored = await source("restore \(path)")
         #expect(restored.first?.hasPrefix("4 topics, 112 records and 2 groups restored") == true)
         #expect(
@@ -90,6 +94,29 @@ internal import Testing
         await source("backup \(path) --accept-loss")
         #expect(try await checkedRecords(in: path) == 112)
         #expect(try await checkedRecords(in: path, "--kept", "1") == 112)
+    }
+
+    @Test("a stored backup is continued from the broker that it was taken from")
+    func continuedBackup() async throws {
+        try unpack("continued")
+        let original = try Desk([
+            "log.dirs=\(source.place.path)/node", "offsets.retention.minutes=52560000",
+        ])
+        defer { original.broker.stop() }
+        #expect(try await checkedRecords(in: path) == 3)
+        func files() throws -> [UInt32] {
+            let manifest = try ClusterBackupDirectory(reading: path, PosixFileSystem()).manifest()
+            return manifest?[TopicPartition(topic: "jobs", partition: PartitionIndex(0))].files.map(
+                \.number) ?? []
+        }
+        let before = try files()
+        await original("produce jobs", input: "d\n")
+        await original("backup \(path)")
+        #expect(try files() == before && before.count == 1)
+        #expect(try await listed(path) == ["jobs"])
+        await source("restore \(path)")
+        #expect(await source("consume jobs --group audit") == ["b", "c", "d"])
+        #expect(await source("consume jobs --share-group workers --exactly 2") == ["c", "d"])
     }
 
     @Test("a backup with a single manifest is continued without copying again")

@@ -5,12 +5,9 @@ internal import ApusWireProtocol
 
 /// Writes the records of one partition that the cluster does not have yet.
 ///
-/// Every run forms the same batches, and a batch's sequence number is its offset. So a repeated batch
-/// is dropped, and a record from another producer is noticed.
+/// Each batch of the backup becomes one batch, because a share group acquires whole ones. A batch's sequence
+/// number is its offset. So a repeated batch is dropped, and a record from another producer is noticed.
 struct PartitionRestore: Sendable {
-    /// Small batches are joined up to this size, before compression. None is ever split.
-    private static let batchBytes = 256 << 10
-
     let partition: TopicPartition
     let topicID: TopicID
     /// The offsets that the partition has now.
@@ -33,21 +30,17 @@ struct PartitionRestore: Sendable {
         if existing.upperBound == count { return }
         guard existing.lowerBound == .zero else { throw foreignRecords }
         var stored = StoredRecords(plan.backup[partition], in: plan.directory)
-        var (offset, upcoming) = (Offset.zero, try stored.nextBatch())
-        while let first = upcoming {
+        var offset = Offset.zero
+        while let codec = try stored.nextBatch() {
             var builder = RecordBatchBuilder(
-                compression: first.codec,
+                compression: codec,
                 producer: .init(
                     id: producer, epoch: ProducerEpoch(0), baseSequence: offset.sequence))
-            repeat {
-                while let record = try stored.nextRecord() {
-                    builder.append(
-                        timestamp: record.timestamp, key: record.key, value: record.value,
-                        headers: record.headers)
-                }
-                upcoming = try stored.nextBatch()
-            } while upcoming?.codec == first.codec
-                && builder.sizeInBytes + (upcoming?.size ?? 0) <= Self.batchBytes
+            while let record = try stored.nextRecord() {
+                builder.append(
+                    timestamp: record.timestamp, key: record.key, value: record.value,
+                    headers: record.headers)
+            }
             let next = offset.advanced(by: Int64(builder.recordCount))
             if next > max(offset, existing.upperBound) {
                 let batch = try builder.build()

@@ -53,7 +53,7 @@ struct RestoreChoice {
         if newName != nil, part.userTopics.count > 1 {
             throw BackupFailure("--as needs one topic, and \(part.userTopics.count) match")
         }
-        if skipsOffsets { part.topics = part.userTopics }
+        if skipsOffsets { part.removeOffsets() }
         if scope == .topics { part.settings = ClusterSettings() }
         guard kept == nil else { return part }
         if let copy { note("the latest backup lacks that topic; using kept copy \(copy.number)") }

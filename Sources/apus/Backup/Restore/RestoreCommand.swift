@@ -104,14 +104,14 @@ struct RestoreCommand: ClusterCommand {
                 expired == 0 || keepsExpired ? "" : "; \(expired.counted("record")) past retention"
             return session.output.write(
                 "\(topics.counted("topic")), \(records.counted("record")) and "
-                    + "\(plan.offsets.count.counted("group")) \(onlyChecks ? "checked" : "restored"), "
+                    + "\(plan.groups.count.counted("group")) \(onlyChecks ? "checked" : "restored"), "
                     + "as of \(UTCTime.text(plan.backup.time))\(warning)\n")
         }
         var object = JSONObject(session.output)
         object.add("time", plan.backup.time.rawValue)
         object.add("topics", Int64(topics))
         object.add("records", records)
-        object.add("groups", Int64(plan.offsets.count))
+        object.add("groups", Int64(plan.groups.count))
         object.add("expiredRecords", expired)
         object.end()
     }

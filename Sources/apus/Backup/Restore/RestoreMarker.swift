@@ -20,7 +20,7 @@ struct RestoreMarker {
         if scope == .cluster { return backup.id }
         var records = backup
         (records.id, records.time) = (.zero, .none)
-        records.topics = backup.userTopics
+        records.removeOffsets()
         let names = Bytes(records.topics.map(\.name).joined(separator: " "))
         // The last four bytes are a checksum of all others.
         let encoded = records.encoded()

@@ -25,6 +25,11 @@ struct RestorePlan: Sendable {
     private(set) var expired: [String: Int64] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
+    /// The new start offsets by share group.
+    private(set) var shareStarts: [ExactString: [TopicPartition: Offset]] = [:]
+
+    /// The groups of both kinds that get offsets.
+    var groups: [String] { Set(offsets.keys).union(shareStarts.keys).sorted().map(\.text) }
 
     /// - Parameters:
     ///   - newName: for the backup's only topic.
@@ -45,6 +50,7 @@ struct RestorePlan: Sendable {
         for (origin, partition) in zip(oldPartitions, backup.userTopics.flatMap(\.partitions)) {
             // The lowest offset is last.
             var waiting = (committed[origin] ?? [:]).sorted { $0.value.offset > $1.value.offset }
+            var waitingShares = backup[partition].shareStarts.sorted { $0.value > $1.value }
             var (count, expiredCount) = (Int64(0), Int64(0))
             // A record without a timestamp has -1, and expires by the age of its segment.
             let expiredTimes = 0..<max(limits[partition.topic]?.rawValue ?? 0, 0)
@@ -54,6 +60,10 @@ struct RestorePlan: Sendable {
                         partition.partition] =
                         CommittedOffset(offset: Offset(count), metadata: old.metadata)
                     waiting.removeLast()
+                }
+                while let (group, old) = waitingShares.last, old <= limit {
+                    shareStarts[group, default: [:]][partition] = Offset(count)
+                    waitingShares.removeLast()
                 }
             }
             var records = StoredRecords(backup[partition], in: directory)

@@ -6,7 +6,7 @@ internal import ApusWireProtocol
 ///
 /// 1. Create the `RestoreMarker`.
 /// 2. Create the topics, with settings that accept and keep every record.
-/// 3. Write the records, and then the group offsets.
+/// 3. Write the records, and then the offsets of groups and share groups.
 /// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
 /// 5. Delete the marker, unless the cluster has refused something.
 final class RestoreRun {
@@ -49,6 +49,7 @@ final class RestoreRun {
                     try await cluster.commit(partitions, in: topic, for: group.text)
                 }
             }
+            try await setShareStarts()
             try await applySettings(marker)
         } catch {
             session.note("the restore is not finished; run it again to continue")
@@ -62,7 +63,7 @@ final class RestoreRun {
         }
         if code != .success {
             session.note(
-                "records and offsets are restored, but the cluster refused the above; run the "
+                "the records are restored, but the cluster refused the above; run the "
                     + "restore again, or accept that with apus topic delete \(marker.topic)")
         }
         return code
@@ -70,8 +71,8 @@ final class RestoreRun {
 
     /// A cluster accepts offsets from outside only for a group without members.
     private func expectIdleGroups() async throws {
-        if plan.offsets.isEmpty { return }
-        let groups = try await admin.describe(groups: plan.offsets.keys.map(\.text))
+        if plan.groups.isEmpty { return }
+        let groups = try await admin.describe(groups: plan.groups)
         for name in groups.keys.sorted() {
             switch groups[name] {
             case .success(let group)? where !group.members.isEmpty:
@@ -80,6 +81,18 @@ final class RestoreRun {
                         + "them, or add --no-offsets")
             case .failure(let error)? where !error.isMissing: throw error
             default: break
+            }
+        }
+    }
+
+    /// A cluster may have share groups switched off. That does not stop the rest.
+    private func setShareStarts() async throws {
+        for (group, starts) in plan.shareStarts.sorted(by: { $0.key < $1.key }) {
+            try await reportingRefusal {
+                try await cluster.untilSettled {
+                    let failures = try await admin.setShareOffsets(of: group.text, to: starts)
+                    if let first = failures.min(by: { $0.key < $1.key }) { throw first.value }
+                }
             }
         }
     }

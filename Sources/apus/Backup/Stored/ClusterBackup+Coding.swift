@@ -2,12 +2,12 @@ internal import ApusClient
 internal import ApusPrimitives
 
 // The manifest's file: a signature, a version, the fields in Kafka's compact encoding, and a CRC-32C
-// of all that. Version 2 adds the kept copies. A backup that never had one is written as version 1,
-// which earlier releases can read.
+// of all that. Version 2 adds the kept copies, and version 3 the start offsets of share groups. A
+// backup is written in the lowest version that holds it, so that earlier releases can read it.
 
 extension ClusterBackup {
     private static let signature = Bytes("apus cluster backup\n")
-    private static let versions: ClosedRange<Int16> = 1...2
+    private static let versions: ClosedRange<Int16> = 1...3
 
     /// The manifest is intact, but this release cannot read it.
     struct LaterVersion: Error, CustomStringConvertible {
@@ -18,15 +18,18 @@ extension ClusterBackup {
     func encoded() -> Bytes {
         var writer = ByteWriter()
         writer.write(raw: Self.signature)
-        let version: Int16 = nextKept == 1 ? 1 : 2
+        let hasShareGroups = ([self] + kept.map(\.backup)).contains { backup in
+            backup.topics.flatMap(\.partitions).contains { !backup[$0].shareStarts.isEmpty }
+        }
+        let version: Int16 = hasShareGroups ? 3 : nextKept == 1 ? 1 : 2
         writer.write(version)
-        encodeContents(into: &writer)
+        encodeContents(version, into: &writer)
         if version >= 2 {
             writer.write(nextKept)
             writer.write(list: kept) { writer, copy in
                 writer.write(copy.number)
                 writer.write(copy.keptAt.rawValue)
-                copy.backup.encodeContents(into: &writer)
+                copy.backup.encodeContents(version, into: &writer)
             }
         }
         writer.write(UInt32(0))
@@ -36,7 +39,7 @@ extension ClusterBackup {
         return bytes
     }
 
-    private func encodeContents(into writer: inout ByteWriter) {
+    private func encodeContents(_ version: Int16, into writer: inout ByteWriter) {
         writer.write(id)
         writer.write(text: clusterID)
         writer.write(time.rawValue)
@@ -49,7 +52,7 @@ extension ClusterBackup {
             writer.write(pairs: topic.settings)
             writer.write(pairs: topic.inherited)
             writer.write(topic.copiedSince.rawValue)
-            writer.write(list: topic.partitions) { self[$1].encode(into: &$0) }
+            writer.write(list: topic.partitions) { self[$1].encode(version, into: &$0) }
         }
     }
 
@@ -68,20 +71,20 @@ extension ClusterBackup {
     }
 
     private static func read(version: Int16, from reader: inout ByteReader) throws -> Self {
-        var backup = try Self(from: &reader)
+        var backup = try Self(version, from: &reader)
         if version >= 2 {
             backup.nextKept = try reader.readUInt32()
             backup.kept = try reader.readList {
                 try KeptCopy(
                     number: $0.readUInt32(), keptAt: Timestamp($0.readInt64()),
-                    backup: ClusterBackup(from: &$0))
+                    backup: ClusterBackup(version, from: &$0))
             }
         }
         try reader.expectEnd()
         return backup
     }
 
-    private init(from reader: inout ByteReader) throws {
+    private init(_ version: Int16, from reader: inout ByteReader) throws {
         let id = try reader.readUUID()
         self.init(id: id, clusterID: try reader.readText())
         time = Timestamp(try reader.readInt64())
@@ -92,7 +95,7 @@ extension ClusterBackup {
                 name: reader.readText(), id: reader.readUUID(), partitionCount: 0,
                 replicationFactor: reader.readInt16(), settings: reader.readPairs(),
                 inherited: reader.readPairs(), copiedSince: Timestamp(reader.readInt64()))
-            let stored = try reader.readList { try Partition(from: &$0) }
+            let stored = try reader.readList { try Partition(version, from: &$0) }
             topic.partitionCount = Int32(clamping: stored.count)
             partitions.merge(zip(topic.partitions, stored)) { $1 }
             topics.append(topic)
@@ -101,7 +104,7 @@ extension ClusterBackup {
 }
 
 extension ClusterBackup.Partition {
-    fileprivate func encode(into writer: inout ByteWriter) {
+    fileprivate func encode(_ version: Int16, into writer: inout ByteWriter) {
         writer.write(start.rawValue)
         writer.write(end.rawValue)
         writer.write(lastBatch?.offset.rawValue ?? -1)
@@ -116,9 +119,14 @@ extension ClusterBackup.Partition {
             writer.write(entry.key.rawValue)
             writer.write(entry.value.rawValue)
         }
+        if version < 3 { return }
+        writer.write(list: shareStarts.sorted { $0.key < $1.key }) { writer, entry in
+            writer.write(text: entry.key.text)
+            writer.write(entry.value.rawValue)
+        }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws {
+    fileprivate init(_ version: Int16, from reader: inout ByteReader) throws {
         self.init()
         start = Offset(try reader.readInt64())
         end = Offset(try reader.readInt64())
@@ -134,6 +142,9 @@ extension ClusterBackup.Partition {
             try (ProducerID($0.readInt64()), Offset($0.readInt64()))
         }
         excluded = Dictionary(entries) { $1 }
+        if version < 3 { return }
+        let starts = try reader.readList { try ($0.readText().exact, Offset($0.readInt64())) }
+        shareStarts = Dictionary(starts) { $1 }
     }
 }
 

@@ -25,7 +25,8 @@ struct BackupFailure: Error, CustomStringConvertible {
 /// The manifest of a backup: everything but the records, and which bytes of which files hold those.
 ///
 /// Group offsets are the records of `__consumer_offsets`, which is stored like any other topic. That is
-/// how offsets that were committed in a transaction stay together with its records.
+/// how offsets that were committed in a transaction stay together with its records. Share groups
+/// have no such offsets, so their start offsets are in the manifest.
 struct ClusterBackup: Sendable {
     static let offsetsTopic = "__consumer_offsets"
 
@@ -91,6 +92,8 @@ struct ClusterBackup: Sendable {
         /// stored, but only the next backup includes them. `ProducerID.none` stands for all batches
         /// outside transactions.
         var excluded: [ProducerID: Offset] = [:]
+        /// The first unfinished record of each share group that has started here.
+        var shareStarts: [ExactString: Offset] = [:]
 
         func includes(_ batch: RecordBatchHeader) -> Bool {
             let producer = batch.attributes.isTransactional ? batch.producerID : .none
@@ -156,6 +159,12 @@ struct ClusterBackup: Sendable {
         if !part.topics.isEmpty { part.topics += topics.filter { $0.name == Self.offsetsTopic } }
         for partition in part.topics.flatMap(\.partitions) { part[partition] = self[partition] }
         return part
+    }
+
+    /// Forgets how far groups of both kinds have come.
+    mutating func removeOffsets() {
+        topics = userTopics
+        for partition in partitions.keys { self[partition].shareStarts = [:] }
     }
 
     /// The backup with another name for its only topic. nil leaves it as it is.

@@ -24,15 +24,14 @@ struct StoredRecords {
         files = partition.files[...]
     }
 
-    /// Moves on to the next batch. Returns its codec and its uncompressed size, or nil at the end.
-    mutating func nextBatch() throws -> (codec: Compression, size: Int)? {
+    /// Moves on to the next batch. Returns its codec, or nil at the end.
+    mutating func nextBatch() throws -> Compression? {
         while let file = files.first {
             do {
                 guard let batch = try nextBatch(of: file) else { continue }
                 guard partition.includes(batch.header) else { continue }
-                let content = try batch.records(decompressionLimit: Self.decompressionLimit)
-                records = content
-                return (batch.header.compression, content.bytesLeft)
+                records = try batch.records(decompressionLimit: Self.decompressionLimit)
+                return batch.header.compression
             } catch let error as BatchError {
                 throw BackupFailure.damaged(directory.path(of: file), "\(error)")
             }
