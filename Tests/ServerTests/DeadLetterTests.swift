@@ -1,3 +1,4 @@
+import ApusCoordinatorShards
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
@@ -22,7 +23,7 @@ import Testing
 
     private func write(
         _ offsets: ClosedRange<Int64>, to topic: String = "dlq.g", copies: Bool = true,
-        cause: DeadLetter.Cause = .rejected
+        cause: DeliveryFailure = .rejected
     ) throws -> Refusal? {
         let broker = fixture.broker
         var settings = ShareGroupSettings()

@@ -16,6 +16,7 @@ final class SecureFixture {
         case read = 3
         case write, create, delete
         case describe = 8
+        case alterConfigs = 11
     }
     let admin: TestClient
 

@@ -117,7 +117,7 @@ func calledBack<Value: Sendable>(_ start: (@escaping @Sendable (Value) -> Void) 
         #expect(try client.call(twice).results.flatMap(\.partitions).count == 1)
         change.ranges = []
         #expect(try call(ReadShareGroupStateSummaryRequest.self, .summary) == change)
-        _ = try call(DeleteShareGroupStateRequest.self, .delete)
+        _ = try call(DeleteShareGroupStateRequest.self, .delete(stateEpoch: nil))
         #expect(try call(ReadShareGroupStateSummaryRequest.self, .summary) == .absent)
     }
 
@@ -129,7 +129,8 @@ func calledBack<Value: Sendable>(_ start: (@escaping @Sendable (Value) -> Void) 
         let key = SharePartitionKey(
             group: "g".exact, topic: UUID128(high: 1, low: 2), partition: PartitionIndex(0))
         let denied = ErrorCode.clusterAuthorizationFailed.rawValue
-        let response = try alice.call(DeleteShareGroupStateRequest([(key, .delete)]))
+        let response = try alice.call(
+            DeleteShareGroupStateRequest([(key, .delete(stateEpoch: nil))]))
         #expect(response.results.first?.partitions.map(\.errorCode) == [denied])
         let find = FindCoordinatorRequest.with {
             ($0.keyType, $0.coordinatorKeys) = (2, [key.coordinatorKey])
@@ -205,7 +206,7 @@ func calledBack<Value: Sendable>(_ start: (@escaping @Sendable (Value) -> Void) 
                 try settled { states.write(key, accepted(9), $0) }
             }
             #expect(late?.code == .fencedLeaderEpoch)
-            try settled { states.delete(key, $0) }
+            try settled { states.delete(key, stateEpoch: .max, $0) }
             #expect(try settled { states.summary(key, $0) } == .absent)
         }
     }

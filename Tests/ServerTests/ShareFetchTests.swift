@@ -4,43 +4,8 @@ import ApusWireProtocol
 import Testing
 
 @Suite("ShareFetch and ShareAcknowledge, over the wire") struct ShareFetchTests {
-    private static let settings = [
-        "share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
-    ]
-
-    /// A broker with topic "t", whose share partition starts at `start`.
-    private final class Queue {
-        let fixture: BrokerFixture
-        let admin: TestClient
-        let topic: TopicID
-
-        init(_ batches: [[String]] = [], start: Int64 = 0, _ more: [String] = []) throws {
-            fixture = try BrokerFixture(ShareFetchTests.settings + more)
-            admin = try fixture.connect()
-            try admin.createTopic("t")
-            topic = try ShareWorker.initialize("t", at: start, through: admin)
-            for values in batches { try produce(values) }
-        }
-
-        func produce(_ values: [String]) throws {
-            #expect(try admin.produce("t", batch(values)).errorCode == 0)
-        }
-
-        func worker(_ member: String) throws -> ShareWorker {
-            ShareWorker(member, try fixture.connect(), topic: topic)
-        }
-
-        func set(_ name: String, _ value: String) throws {
-            #expect(try admin.alter((32, "g"), [(name, value)]).code == .noError)
-        }
-
-        func storedStart() throws -> Int64 {
-            var request = ReadShareGroupStateSummaryRequest()
-            (request.groupId, request.topics) = ("g", [.init()])
-            (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
-            return try admin.call(request).results[0].partitions[0].startOffset
-        }
-    }
+    private typealias Queue = ShareQueue
+    private static let settings = ShareQueue.settings
 
     @Test(
         "workers share a partition, and what they accepted survives a restart", arguments: [1, 2])
@@ -275,11 +240,7 @@ import Testing
     @Test("the start offset follows the log's start")
     func deletedRecords() throws {
         let queue = try Queue([["a", "b", "c"]])
-        var request = DeleteRecordsRequest()
-        request.topics = [.init()]
-        (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
-        request.topics[0].partitions[0].offset = 2
-        #expect(try queue.admin.call(request).topics[0].partitions[0].errorCode == 0)
+        try queue.deleteRecords(before: 2)
         #expect(try queue.worker("1").fetch().acquired == ["2-2×1"])
     }
 

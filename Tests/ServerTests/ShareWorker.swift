@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -9,6 +10,7 @@ final class ShareWorker {
     let topic: TopicID
     private let member: String
     var version: Int16 = 2
+    var partition: Int32 = 0
     var epoch: Int32 = 0
 
     init(_ member: String, _ client: TestClient, topic: TopicID) {
@@ -17,7 +19,7 @@ final class ShareWorker {
         self.topic = topic
     }
 
-    /// The session's next fetch, of partition 0.
+    /// The session's next fetch.
     func request(
         maxWaitMs: Int32 = 0, acknowledging offsets: ClosedRange<Int64>? = nil,
         as types: [Int8] = [1]
@@ -28,6 +30,7 @@ final class ShareWorker {
         (request.maxRecords, request.batchSize) = (500, 500)
         request.topics = [.init()]
         (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
+        request.topics[0].partitions[0].partitionIndex = partition
         if let offsets {
             var batch = ShareFetchRequest.AcknowledgementBatch()
             (batch.firstOffset, batch.lastOffset) = (offsets.lowerBound, offsets.upperBound)
@@ -71,6 +74,7 @@ final class ShareWorker {
         batch.acknowledgeTypes = types
         request.topics = [.init()]
         (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
+        request.topics[0].partitions[0].partitionIndex = partition
         request.topics[0].partitions[0].acknowledgementBatches = [batch]
         let response = try client.call(request, version: version)
         if response.errorCode == 0 { epoch += 1 }
@@ -78,19 +82,31 @@ final class ShareWorker {
             rawValue: response.responses.first?.partitions[0].errorCode ?? response.errorCode)
     }
 
-    /// Initializes the state of partition 0, as the group's coordinator would.
+    /// The start offset that the share coordinator has.
+    static func storedStart(in topic: TopicID, partition: Int32 = 0, through admin: TestClient)
+        throws -> Int64
+    {
+        var request = ReadShareGroupStateSummaryRequest()
+        (request.groupId, request.topics) = ("g", [.init()])
+        (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
+        request.topics[0].partitions[0].partition = partition
+        return try admin.call(request).results[0].partitions[0].startOffset
+    }
+
+    /// Initializes the state of a partition, as the group's coordinator would.
     static func initialize(
-        _ name: String, at start: Int64, stateEpoch: Int32 = 1, through admin: TestClient,
-        connect: ((Int) throws -> TestClient)? = nil
+        _ name: String, partition: Int32 = 0, at start: Int64, stateEpoch: Int32 = 1,
+        through admin: TestClient, connect: ((Int) throws -> TestClient)? = nil
     ) throws -> TopicID {
         var metadata = MetadataRequest()
         metadata.topics = nil
         let topic = try #require(try admin.call(metadata).topics.first { $0.name == name }).topicId
         var find = FindCoordinatorRequest()
-        (find.keyType, find.coordinatorKeys) = (2, ["g:\(topic):0"])
+        (find.keyType, find.coordinatorKeys) = (2, ["g:\(topic):\(partition)"])
         var request = InitializeShareGroupStateRequest()
         (request.groupId, request.topics) = ("g", [.init()])
         (request.topics[0].topicId, request.topics[0].partitions) = (topic, [.init()])
+        request.topics[0].partitions[0].partition = partition
         request.topics[0].partitions[0].stateEpoch = stateEpoch
         request.topics[0].partitions[0].startOffset = start
         try eventually {
@@ -111,5 +127,19 @@ extension ShareFetchResponse {
         (onlyPartition?.acquiredRecords ?? []).map {
             "\($0.firstOffset)-\($0.lastOffset)×\($0.deliveryCount)"
         }
+    }
+
+    /// The values that were sent, by offset. Markers are left out.
+    func values() throws -> [Int64: String?] {
+        guard case .bytes(let bytes)? = onlyPartition?.records else { return [:] }
+        var (batches, values) = (RecordBatches(bytes), [Int64: String?]())
+        while let batch = try batches.next() {
+            if batch.header.attributes.isControl { continue }
+            var cursor = try batch.records(decompressionLimit: 1 << 24)
+            while let record = try cursor.next() {
+                values.updateValue(record.value?.text, forKey: record.offset.rawValue)
+            }
+        }
+        return values
     }
 }

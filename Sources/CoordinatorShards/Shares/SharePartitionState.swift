@@ -63,4 +63,10 @@ package struct SharePartitionState: Equatable, Sendable {
         self.deliveryCompleteCount = deliveryCompleteCount
         self.ranges = ranges
     }
+
+    /// The unfinished records of a partition with this high watermark; nil if that is not known.
+    package func lag(behind end: Offset) -> Int64? {
+        guard startOffset >= .zero, deliveryCompleteCount >= 0 else { return nil }
+        return max(0, max(0, end.distance(from: startOffset)) - Int64(deliveryCompleteCount))
+    }
 }

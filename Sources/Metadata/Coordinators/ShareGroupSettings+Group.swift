@@ -50,6 +50,14 @@ extension ShareGroupSettings {
         }
     }
 
+    /// The topic that a group's setting names for dead letters; nil for none, and for other settings.
+    package static func deadLetterTopic(setBy name: String, _ value: String?) -> String? {
+        guard name == OwnSetting.deadLetterTopic.rawValue, let topic = value?.trimmedSetting,
+            !topic.isEmpty
+        else { return nil }
+        return topic
+    }
+
     /// Why dead letters may not go to a topic of this name; nil if they may.
     package func problem(withDeadLetterTopic name: String) -> String? {
         if let problem = TopicName.problem(with: name) { return problem }
@@ -69,6 +77,21 @@ extension MetadataImage {
     package func acceptsDeadLetters(_ topic: String) -> Bool {
         configuration(of: ConfigResource(.topic, topic))[ShareGroupSettings.deadLetterSwitch]?
             .trimmedSetting.lowercased() == "true"
+    }
+
+    /// The groups that name a dead-letter topic, in order. They need not exist.
+    package var deadLetterTopics: [(group: String, topic: String)] {
+        let name = ShareGroupSettings.OwnSetting.deadLetterTopic.rawValue
+        var found: [(group: String, topic: String)] = []
+        for resource in configurations.keys.from(ConfigResource(.group, "")) {
+            guard resource.type == .group else { break }
+            if let topic = ShareGroupSettings.deadLetterTopic(
+                setBy: name, configuration(of: resource)[name])
+            {
+                found.append((resource.name, topic))
+            }
+        }
+        return found
     }
 
     /// A registered broker that would drop dead letters, because it lacks `share.version` 2.

@@ -1,3 +1,5 @@
+internal import ApusCoordinatorShards
+internal import ApusPrimitives
 internal import ApusRequests
 
 extension ScrapeSource {
@@ -11,6 +13,11 @@ extension ScrapeSource {
             MetricFamily(
                 "\(prefix)_partitions", .gauge, "Share partitions that this broker has loaded.",
                 .count(survey.partitionCount)),
+            MetricFamily(
+                "\(prefix)_stalled_partitions", .gauge,
+                "Share partitions whose dead letters or state cannot be written.",
+                .count(survey.stalledCount)),
+            droppedFamily(totals.dropped),
             MetricFamily(
                 "\(prefix)_acknowledgements_total", .counter, "Acknowledged records, by type.",
                 by: "type",
@@ -37,5 +44,23 @@ extension ScrapeSource {
                 "Attempts to write dead letters that failed.", .count(totals.failedDeadLetterWrites)
             ),
         ]
+    }
+
+    private func droppedFamily(_ dropped: [ExactString: DroppedRecords]) -> MetricFamily {
+        var rows: [(group: String, reason: String, count: Int)] = []
+        for (group, records) in dropped.sorted(by: { $0.key < $1.key }) {
+            rows.append((group.text, "rejected", records.rejected))
+            rows.append((group.text, "delivery_limit", records.exhausted))
+            rows.append((group.text, "deleted", records.deleted))
+        }
+        return MetricFamily(
+            "kafka_server_share_dropped_records_total", .counter,
+            "Records that a share group has neither accepted nor written a dead letter for.", rows
+        ) { row, writer in
+            writer.label("sharegroup", row.group)
+            writer.label("reason", row.reason)
+        } value: { row in
+            .count(row.count)
+        }
     }
 }

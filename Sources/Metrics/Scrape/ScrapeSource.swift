@@ -51,6 +51,7 @@ struct ScrapeSource: MetricsSource {
             requestFamilies(), connectionFamilies(), trafficFamilies(partitions),
             logFamilies(partitions), topicFamilies(partitions, view.image), groupFamilies(groups),
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
+            shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
             shareLeaderFamilies(), processFamilies(ProcessUsage(world.files)),
         ]

@@ -202,6 +202,7 @@ extension ListGroupsRequest: GuardedRequest {
         if access.allows(.describe, .cluster) { return .allowed }
         return .partly { response in
             response.groups.removeAll { !access.allows(.describe, .group($0.groupId)) }
+            response.troubles.removeAll { !access.allows(.describe, .group($0.groupId)) }
         }
     }
 }

@@ -191,18 +191,48 @@ extension DescribeConfigsRequest: GuardedRequest {
     }
 }
 
+extension Access {
+    /// Takes the changes that are denied out of a request, and returns their results. Brokers write dead
+    /// letters on behalf of whoever names their topic, so that needs Write on it.
+    fileprivate func takeDenied<Change, Result: ResourceResult>(
+        from changes: inout [Change], owner: (Change) -> (type: Int8, name: String),
+        settings: (Change) -> [(name: String, value: String?)]
+    ) -> [Result] {
+        let forbidden = takeRefused(from: &changes, .alterConfigs) {
+            resource(owner($0).type, owner($0).name)
+        }
+        let unwritable = takeRefused(from: &changes, .write) { change in
+            guard ConfigResourceType(rawValue: owner(change).type) == .group else { return nil }
+            return settings(change).compactMap {
+                ShareGroupSettings.deadLetterTopic(setBy: $0.name, $0.value)
+            }
+            .first { !allows(.write, .topic($0)) }.map { AccessResource.topic($0) }
+        }
+        let refusal = Refusal(
+            .topicAuthorizationFailed, "Naming a dead-letter topic needs Write on that topic.")
+        let first: [Result] = forbidden.map { denial(owner($0).type, owner($0).name) }
+        return first + unwritable.map { Result(owner($0).type, owner($0).name, refusal) }
+    }
+}
+
 extension AlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<AlterConfigsResponse> {
-        access.restrict(
-            &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
-            results: \.responses, deny: { $0 = denial($1.resourceType, $1.resourceName) })
+        let denied: [AlterConfigsResponse.AlterConfigsResourceResponse] = access.takeDenied(
+            from: &resources, owner: { ($0.resourceType, $0.resourceName) },
+            settings: { $0.configs.map { ($0.name, $0.value) } })
+        return denied.isEmpty ? .allowed : .partly { $0.responses += denied }
     }
 }
 
 extension IncrementalAlterConfigsRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<IncrementalAlterConfigsResponse> {
-        access.restrict(
-            &resources, to: .alterConfigs, on: { resource($0.resourceType, $0.resourceName) },
-            results: \.responses, deny: { $0 = denial($1.resourceType, $1.resourceName) })
+        let deletion: Int8 = 1
+        let denied: [IncrementalAlterConfigsResponse.AlterConfigsResourceResponse] =
+            access.takeDenied(
+                from: &resources, owner: { ($0.resourceType, $0.resourceName) },
+                settings: {
+                    $0.configs.filter { $0.configOperation != deletion }.map { ($0.name, $0.value) }
+                })
+        return denied.isEmpty ? .allowed : .partly { $0.responses += denied }
     }
 }

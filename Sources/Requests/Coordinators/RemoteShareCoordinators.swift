@@ -48,6 +48,29 @@ final class RemoteShareCoordinators: Sendable {
         if isFirst { peers.loop.execute { [self] in flush() } }
     }
 
+    /// From any thread. `found` is called on the loop, if the broker responds.
+    func askForPendingLetters(
+        ledBy leader: BrokerID, at broker: BrokerID,
+        _ found: @escaping @Sendable ([SharePartitionKey]) -> Void
+    ) {
+        peers.loop.execute { [self] in
+            guard waiting.withLock({ $0 != nil }), let link = peers.link(toLeader: broker) else {
+                return
+            }
+            var request = ReadShareGroupStateSummaryRequest()
+            request.pendingLettersOf = leader.rawValue
+            link.call(request, within: timeout) { result in
+                guard case .success(let response) = result else { return }
+                found(
+                    response.pendingLetters.map {
+                        SharePartitionKey(
+                            group: $0.groupId.exact, topic: $0.topicId,
+                            partition: PartitionIndex($0.partition))
+                    })
+            }
+        }
+    }
+
     func close() {
         waiting.withLock { $0 = nil }
         peers.loop.execute { [peers] in peers.close() }

@@ -14,7 +14,19 @@ extension ShareStates {
             switch item.change {
             case .initialize(let start):
                 initialize(item.key, stateEpoch: order.epoch.rawValue, startOffset: start, done)
-            case .delete: delete(item.key, done)
+            case .delete: delete(item.key, stateEpoch: order.epoch.rawValue, done)
+            case .restore:
+                restore(item.key) { lease.perform { $0.restored(item.key, at: $1) } }
+            }
+        }
+    }
+
+    /// The summary may come from a coordinator that has been replaced. Then the initialization is fenced.
+    private func restore(_ key: SharePartitionKey, _ didRestore: @escaping @Sendable () -> Void) {
+        summary(key) { [self] summary in
+            guard case .success(let state) = summary, state == .absent else { return }
+            initialize(key, stateEpoch: SharePartitionState.restoredEpoch, startOffset: .none) {
+                if case .success = $0 { didRestore() }
             }
         }
     }

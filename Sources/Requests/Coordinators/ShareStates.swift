@@ -24,6 +24,19 @@ extension ShardSet where Shard == ShareShard {
             done(result.flatMap(\.outcome))
         }
     }
+
+    /// The share partitions of these shards that wait for dead letters, in the partitions that a broker leads.
+    func pendingLetters(
+        ledBy broker: BrokerID, in image: MetadataImage,
+        _ done: @escaping @Sendable ([SharePartitionKey]) -> Void
+    ) {
+        overviews { all in
+            done(
+                all.flatMap(\.pendingLetters).filter {
+                    image.topic($0.topic)?[$0.partition]?.leader == broker
+                })
+        }
+    }
 }
 
 /// Reaches the coordinator of a share partition, on this broker or on another, and creates
@@ -111,14 +124,32 @@ final class ShareStates: Sendable {
         enqueue(.write(change.normalized), key) { done($0.map { _ in }) }
     }
 
-    /// Also succeeds if the state or the topic does not exist.
-    func delete(_ key: SharePartitionKey, _ done: @escaping Done<Void>) {
-        enqueue(.delete, key) { done($0.map { _ in }) }
+    /// Also succeeds if the state or the topic does not exist, or the state has a higher epoch and stays.
+    func delete(_ key: SharePartitionKey, stateEpoch: Int32, _ done: @escaping Done<Void>) {
+        enqueue(.delete(stateEpoch: stateEpoch), key) { done($0.map { _ in }) }
     }
 
     /// The state without its ranges; `.absent` if there is none.
     func summary(_ key: SharePartitionKey, _ done: @escaping Done<SharePartitionState>) {
         enqueue(.summary, key, done)
+    }
+
+    /// Asks each share coordinator once for this broker's share partitions that wait for dead letters.
+    ///
+    /// - Parameter found: called for each broker that responds.
+    func findPendingLetters(_ found: @escaping @Sendable ([SharePartitionKey]) -> Void) {
+        let now = view.now
+        guard let topic = now.image.topic(named: shards.topic.name),
+            !state.withLock({ $0.isStopped })
+        else { return }
+        let own = now.settings.nodeID
+        for broker in Set(topic.partitions.map(\.leader)).sorted() where broker != .none {
+            if broker == own {
+                shards.pendingLetters(ledBy: own, in: now.image, found)
+            } else {
+                remote.askForPendingLetters(ledBy: own, at: broker, found)
+            }
+        }
     }
 
     /// After each new view; see `PeerDirectory.giveUpFenced`.
@@ -219,7 +250,7 @@ final class ShareStates: Sendable {
         case .unknownTopicOrPartition where view.now.image.topic(key.topic)?[key.partition] != nil:
             break
         // Kafka refuses to delete what went with its topic.
-        case .unknownTopicOrPartition where operation == .delete:
+        case .unknownTopicOrPartition where operation.isDeletion:
             return finish(key, with: .success(.absent))
         default: return finish(key, with: .failure(refusal))
         }

@@ -14,6 +14,9 @@ internal import ApusWireProtocol
 ///   - after `MaxWaitMs`, when the session ends or fetches again, when the client sends no more, or when the
 ///     broker stops.
 /// - Records leave as pieces of segment files, checked as for Fetch. A partition gives at most 1 MiB, or one batch.
+///   Batches that are not neighbours in the log, as with retries, are copied together.
+/// - Records that have failed often come without any others, also of other partitions.
+/// - Any fetch chooses the start offsets that are still open, even if it has no room for records.
 /// - The leader archives control batches and the gaps between batches itself.
 /// - A client that is over its fetch quota is answered at once, and acquires nothing.
 /// - A partition without share state gets UNKNOWN_TOPIC_OR_PARTITION. While the share coordinator cannot be
@@ -59,12 +62,16 @@ struct ShareFetchHandler: RequestHandler {
         respond: @escaping @Sendable ([ShareResult]) -> Void
     ) {
         let mostBytes = min(Int(request.maxBytes), maxBytes, call.usage?.fetchAllowance ?? .max)
-        guard let session = change.session, session.isOpen, !call.connection.isClosed,
-            mostBytes > 0,
-            request.maxRecords > 0
-        else { return respond([]) }
+        guard let session = change.session, session.isOpen, !call.connection.isClosed else {
+            return respond([])
+        }
+        let sources = shares.sources(of: change.partitions, for: call)
+        guard mostBytes > 0, request.maxRecords > 0 else {
+            for source in sources { (try? source.driver.get())?.load() }
+            return respond([])
+        }
         let reading = ShareReading(
-            sources: shares.sources(of: change.partitions, for: call),
+            sources: sources,
             demand: ShareDemand(
                 member: session.member.id, maximumRecords: Int(request.maxRecords),
                 isExact: request.shareAcquireMode == 1, batchSize: Int(request.batchSize)),

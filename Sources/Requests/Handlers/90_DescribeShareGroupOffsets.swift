@@ -132,9 +132,7 @@ extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePar
         case .failure(let refusal): (errorCode, errorMessage) = (refusal.forwarded, refusal.message)
         case .success(let state):
             (startOffset, leaderEpoch) = (state.startOffset.rawValue, state.leaderEpoch.rawValue)
-            guard let latest, startOffset >= 0, state.deliveryCompleteCount >= 0 else { return }
-            let window = max(0, latest.distance(from: state.startOffset))
-            lag = max(0, window - Int64(state.deliveryCompleteCount))
+            lag = latest.flatMap { state.lag(behind: $0) } ?? -1
         }
     }
 }

@@ -74,8 +74,7 @@ package enum BrokerRoutes {
             Route(ShareStateHandler<ReadShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<WriteShareGroupStateRequest>(shards: coordinators.shares)),
             Route(ShareStateHandler<DeleteShareGroupStateRequest>(shards: coordinators.shares)),
-            Route(
-                ShareStateHandler<ReadShareGroupStateSummaryRequest>(shards: coordinators.shares)),
+            Route(ShareStateSummaryHandler(shards: coordinators.shares, view: view)),
             controller.route(UnregisterBrokerRequest.self),
             controller.route(UpdateFeaturesRequest.self),
             Route(ListConfigResourcesHandler(view: view)),
@@ -85,7 +84,7 @@ package enum BrokerRoutes {
         ]
         let routes =
             clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
-            + groupRoutes(coordinators, view)
+            + groupRoutes(coordinators, shares, view)
             + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
         let versions = Route(
@@ -136,7 +135,9 @@ package enum BrokerRoutes {
         ]
     }
 
-    private static func groupRoutes(_ coordinators: Coordinators, _ view: CurrentView) -> [Route] {
+    private static func groupRoutes(
+        _ coordinators: Coordinators, _ shares: ShareLeader, _ view: CurrentView
+    ) -> [Route] {
         let groups = coordinators.groups
         return [
             Route(OffsetCommitHandler(groups: groups, view: view)),
@@ -146,7 +147,7 @@ package enum BrokerRoutes {
             Route(LeaveGroupHandler(groups: groups)),
             Route(SyncGroupHandler(groups: groups)),
             Route(DescribeGroupsHandler(groups: groups)),
-            Route(ListGroupsHandler(groups: groups)),
+            Route(ListGroupsHandler(groups: groups, shares: shares)),
             Route(DeleteGroupsHandler(groups: groups)),
             Route(OffsetDeleteHandler(groups: groups, view: view)),
             Route(ConsumerGroupHeartbeatHandler(groups: groups, view: view)),

@@ -8,7 +8,8 @@ internal import LogCore
 /// Dead letters that are still to be written, and how they are cut into record batches.
 ///
 /// A letter has no copy of its record if that is too large for the topic, deleted or unreadable. Its
-/// message header says so. Waiting would not help, and would hold up the share partition.
+/// message header says so. Waiting would not help, and would hold up the share partition. A compressed
+/// record that is too large without compression gets a compressed batch of its own.
 struct DeadLetterBatches: Sendable {
     struct Batch: Sendable {
         let bytes: Bytes
@@ -21,19 +22,21 @@ struct DeadLetterBatches: Sendable {
         var records: [Offset: Record] = [:]
         /// The last offset that they cover.
         var last = Offset.none
+        var codec = Compression.none
         /// Why an offset has no record.
         var absence = "it is no longer in the log"
     }
 
     /// Upper bounds for the bytes of a batch's header, and for those that frame a record or a header.
     private static let (batchOverhead, recordOverhead, headerOverhead) = (61, 28, 6)
-    /// Bytes that a stored batch may expand to, and how many of its records are kept at once.
-    private static let (contentLimit, originalLimit) = (64 << 20, Int64(10_000))
+    /// How many records of a stored batch are kept at once.
+    private static let originalLimit: Int64 = 10_000
 
     private var letters: ArraySlice<DeadLetter>
     private let key: SharePartitionKey
     private let topic: String
     private let source: Partition?
+    private let contentLimit: Int
     /// The most bytes of a batch with one letter, and with several.
     private var (singleLimit, batchLimit): (Int, Int)
 
@@ -41,14 +44,16 @@ struct DeadLetterBatches: Sendable {
     ///   - topic: the name of the key's topic.
     ///   - source: nil if no copies are wanted.
     ///   - limit: the largest batch that the dead-letter topic takes.
+    ///   - contentLimit: the bytes that a stored batch may expand to.
     init(
         _ letters: [DeadLetter], of key: SharePartitionKey, topic: String,
-        copiesFrom source: Partition?, limit: Int
+        copiesFrom source: Partition?, limit: Int, contentLimit: Int
     ) {
         self.letters = letters.filter { $0.first <= $0.last }[...]
         self.key = key
         self.topic = topic
         self.source = source
+        self.contentLimit = contentLimit
         singleLimit = limit
         batchLimit = min(limit, 256 << 10)
     }
@@ -77,12 +82,17 @@ struct DeadLetterBatches: Sendable {
         var (count, hasCopies) = (0, false)
         while let letter = rest.letters.first {
             if let source, letter.first > originals.last || count == 0 {
-                originals = try Self.read(source, from: letter.first)
+                originals = try read(source, from: letter.first)
             }
             var original = originals.records[letter.first]
             var headers = headers(
                 of: letter, notCopied: source != nil && original == nil ? originals.absence : nil)
             if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
+                if originals.codec != .none, count > 0 { break }
+                if let bytes = compressed(original, headers, like: originals.codec, at: now) {
+                    rest.dropFirst()
+                    return (Batch(bytes: bytes, letterCount: 1, hasCopies: true), rest)
+                }
                 original = nil
                 headers = self.headers(of: letter, notCopied: "it is too large for this topic")
             }
@@ -91,15 +101,9 @@ struct DeadLetterBatches: Sendable {
                 timestamp: now, key: original?.key, value: original?.value, headers: headers)
             count += 1
             hasCopies = hasCopies || original != nil
-            if letter.first < letter.last {
-                rest.letters[rest.letters.startIndex].first = letter.first.advanced(by: 1)
-            } else {
-                rest.letters.removeFirst()
-                // Letters need not be in order.
-                if let next = rest.letters.first, next.first <= letter.first {
-                    originals = Originals()
-                }
-            }
+            rest.dropFirst()
+            // Letters need not be in order.
+            if let next = rest.letters.first, next.first <= letter.first { originals = Originals() }
         }
         do throws(CompressionError) {
             return (
@@ -110,12 +114,37 @@ struct DeadLetterBatches: Sendable {
         }
     }
 
-    /// Of the letter for `letter.first`. The names and the two causes are Kafka's.
+    private mutating func dropFirst() {
+        guard let letter = letters.first else { return }
+        if letter.first < letter.last {
+            letters[letters.startIndex].first = letter.first.advanced(by: 1)
+        } else {
+            letters.removeFirst()
+        }
+    }
+
+    /// A batch of one letter, if the record was compressed and it fits. The producer may have compressed
+    /// harder than this broker does, so zstd is tried too.
+    private func compressed(
+        _ original: Record?, _ headers: [RecordHeader], like codec: Compression, at now: Timestamp
+    ) -> Bytes? {
+        if codec == .none { return nil }
+        for candidate in codec == .zstd ? [codec] : [codec, .zstd] {
+            var builder = RecordBatchBuilder(compression: candidate)
+            builder.append(
+                timestamp: now, key: original?.key, value: original?.value, headers: headers)
+            if let bytes = try? builder.build(), bytes.count <= singleLimit { return bytes }
+        }
+        return nil
+    }
+
+    /// Of the letter for `letter.first`. The names and the first two causes are Kafka's.
     private func headers(of letter: DeadLetter, notCopied reason: String?) -> [RecordHeader] {
         var message =
             switch letter.cause {
             case .rejected: "Offset rejected by client."
             case .deliveryLimit: "Offset delivery count exceeded the threshold."
+            case .deleted: "Offset was deleted before it could be delivered again."
             }
         if let reason { message += " The record was not copied: \(reason)." }
         return [
@@ -133,8 +162,7 @@ struct DeadLetterBatches: Sendable {
     }
 
     /// Reads the stored batch that has the offset, or the next one.
-    private static func read(_ source: Partition, from offset: Offset) throws(Refusal) -> Originals
-    {
+    private func read(_ source: Partition, from offset: Offset) throws(Refusal) -> Originals {
         var originals = Originals(last: offset)
         let bytes: Bytes
         do {
@@ -156,8 +184,8 @@ struct DeadLetterBatches: Sendable {
             var batches = RecordBatches(bytes)
             guard let batch = try batches.next() else { return originals }
             try batch.validate(from: .log)
-            let last = min(batch.header.lastOffset, offset.advanced(by: originalLimit))
-            originals.last = max(offset, last)
+            let last = min(batch.header.lastOffset, offset.advanced(by: Self.originalLimit))
+            (originals.last, originals.codec) = (max(offset, last), batch.header.compression)
             if batch.header.attributes.isControl { return originals }
             var cursor = try batch.records(decompressionLimit: contentLimit)
             while let record = try cursor.next(), record.offset <= last {

@@ -11,12 +11,10 @@ internal import LogCore
 
 /// Consecutive records that a share group has given up on. Each gets a letter of its own.
 struct DeadLetter: Equatable, Sendable {
-    enum Cause: Sendable { case rejected, deliveryLimit }
-
     var first: Offset
     var last: Offset
     var deliveryCount: Int16
-    var cause: Cause
+    var cause: DeliveryFailure
 }
 
 /// Writes dead letters (KIP-1191) to the topic that a share group names, on this broker or another.
@@ -85,22 +83,15 @@ struct DeadLetters: Sendable {
         _ settings: ShareGroupSettings
     ) throws(Refusal) -> (DeadLetterBatches, TopicPartition) {
         let now = view.now
-        guard let topic = now.image.topic(named: name), topic.partitions.count > 0 else {
-            throw Refusal(.unknownTopicOrPartition, "the dead-letter topic \(name) does not exist")
-        }
-        guard now.image.acceptsDeadLetters(name) else {
-            throw Refusal(
-                .invalidConfig, "\(name) does not have \(ShareGroupSettings.deadLetterSwitch)=true")
-        }
+        let topic = try now.deadLetterTopic(named: name)
         let source = try now.topicName(key.topic)
-        let limits = TopicConfiguration(
-            overrides: now.image.configuration(of: ConfigResource(.topic, name)).dictionary,
-            broker: now.settings)
+        let limits = now.configuration(ofDeadLetterTopic: name)
         let batches = DeadLetterBatches(
             letters, of: key, topic: source,
             copiesFrom: settings.copiesDeadLetters
                 ? try now.partition(source, key.partition.rawValue) : nil,
-            limit: min(limits.maxMessageBytes, now.settings.maxRequestBytes / 2))
+            limit: min(limits.maxMessageBytes, now.settings.maxRequestBytes / 2),
+            contentLimit: now.settings.maxRequestBytes)
         let index = key.partition.rawValue % Int32(topic.partitions.count)
         return (batches, TopicPartition(topic: name, partition: PartitionIndex(index)))
     }
@@ -176,5 +167,36 @@ struct DeadLetters: Sendable {
         _ = append.run(&budget, in: world, &memo)
         guard let wait = append.waits.first else { return done(append.refused) }
         wait.partition.whenAcknowledged(wait.appended, done)
+    }
+}
+
+extension ClusterView {
+    /// Why dead letters may not get into this topic, or may not stay there; nil if there is no such reason.
+    func problem(withDeadLetterTopic name: String) -> String? {
+        let defaults = settings.groups.share
+        if let problem = defaults.problem(withDeadLetterTopic: name) { return problem }
+        if defaults.createsDeadLetterTopics, image.topic(named: name) == nil { return nil }
+        do throws(Refusal) { _ = try deadLetterTopic(named: name) } catch { return error.message }
+        guard configuration(ofDeadLetterTopic: name).compacts else { return nil }
+        return "the dead-letter topic \(name) is compacted, so it refuses letters without a key"
+    }
+
+    fileprivate func deadLetterTopic(named name: String) throws(Refusal) -> TopicImage {
+        let subject = "the dead-letter topic \(name)"
+        guard let topic = image.topic(named: name), topic.partitions.count > 0 else {
+            throw Refusal(.unknownTopicOrPartition, "\(subject) does not exist")
+        }
+        guard image.acceptsDeadLetters(name) else {
+            throw Refusal(
+                .invalidConfig,
+                "\(subject) does not have \(ShareGroupSettings.deadLetterSwitch)=true")
+        }
+        return topic
+    }
+
+    fileprivate func configuration(ofDeadLetterTopic name: String) -> TopicConfiguration {
+        TopicConfiguration(
+            overrides: image.configuration(of: ConfigResource(.topic, name)).dictionary,
+            broker: settings)
     }
 }

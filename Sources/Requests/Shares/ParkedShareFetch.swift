@@ -17,6 +17,9 @@ struct ShareReading: Sendable {
     let maxBytes: Int
     let minBytes: Int
 
+    /// A response takes no more partitions once it has copied this many bytes of records into memory.
+    private static let copyLimit = 1 << 20
+
     static let nothing = ShareReading(
         sources: [],
         demand: ShareDemand(member: "", maximumRecords: 0, isExact: true, batchSize: 0),
@@ -38,21 +41,27 @@ struct ShareReading: Sendable {
     /// - Parameter acquiring: false reports only the errors that are known already.
     /// - Returns: one result for each source.
     func read(acquiring: Bool) -> [ShareResult] {
-        var (demand, room) = (demand, maxBytes)
+        var (demand, room, copied) = (demand, maxBytes, 0)
         let share = max(maxBytes / max(sources.count, 1), 1)
         return sources.map { source in
             var result = ShareResult(source.partition.key)
             do throws(Refusal) {
                 let driver = try source.driver.get()
-                guard acquiring, demand.maximumRecords > 0, room > 0,
-                    let batches = try driver.acquire(
-                        demand, maxBytes: min(share, room),
-                        longestBatch: room == maxBytes ? .max : room)
-                else { return result }
-                result.batches = batches
-                room -= batches.region.count
-                demand.maximumRecords -= batches.loan.recordCount
-                driver.partition.noteSent(bytes: batches.region.count, toFollower: false)
+                guard acquiring, demand.maximumRecords > 0, room > 0, copied < Self.copyLimit else {
+                    // Its start offset must not wait until a fetch has room.
+                    driver.load()
+                    return result
+                }
+                result.batches = try driver.acquire(
+                    demand, maxBytes: min(share, room), longestBatch: room == maxBytes ? .max : room
+                )
+                guard let batches = result.batches else { return result }
+                room -= batches.payload.count
+                if case .bytes(let bytes) = batches.payload { copied += bytes.count }
+                demand.maximumRecords -=
+                    batches.loan.isAlone ? demand.maximumRecords : batches.loan.recordCount
+                demand.hasOtherRecords = true
+                driver.partition.noteSent(bytes: batches.payload.count, toFollower: false)
             } catch {
                 result.fetchError = error
             }

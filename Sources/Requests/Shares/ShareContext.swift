@@ -1,7 +1,7 @@
-internal import ApusCoordinatorShards
+package import ApusCoordinatorShards
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusReplication
 internal import ApusSettings
 
@@ -30,13 +30,23 @@ final class ShareContext: Sendable {
 
 /// What has happened to the records of this broker's share partitions since it started.
 package struct ShareTotals: Sendable {
+    private static let groupLimit = 1000
+
     package var accepted = 0, released = 0, rejected = 0, renewed = 0
     package var expiredLocks = 0
     package var deadLetters = 0
     /// Attempts, not records.
     package var failedDeadLetterWrites = 0, failedStateWrites = 0
+    /// By group. Those beyond the limit count together, under the empty id.
+    package private(set) var dropped: [ExactString: DroppedRecords] = [:]
 
-    mutating func add(_ tally: SharePartition.Tally) {
+    mutating func add(_ records: DroppedRecords, of group: ExactString) {
+        let hasRoom = dropped.count < Self.groupLimit || dropped[group] != nil
+        dropped[hasRoom ? group : "".exact, default: DroppedRecords()].add(records)
+    }
+
+    mutating func add(_ tally: SharePartition.Tally, of group: ExactString) {
+        if tally.dropped != DroppedRecords() { add(tally.dropped, of: group) }
         accepted &+= tally.accepted
         released &+= tally.released
         rejected &+= tally.rejected

@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusCoordinatorShards
 internal import ApusMetadata
 package import ApusNetworking
+internal import ApusPeers
 package import ApusPrimitives
 package import ApusReplication
 internal import ApusSettings
@@ -9,10 +10,14 @@ internal import ApusWireProtocol
 
 /// What a broker does for share groups as the leader of partitions: it keeps their sessions and share partitions.
 ///
-/// Callable from any thread, unless a comment says otherwise. It has no timer until a share partition is loaded.
+/// Callable from any thread, unless a comment says otherwise. It has no timer until a share partition is loaded,
+/// or a group names a dead-letter topic.
 package final class ShareLeader: Sendable {
+    private static let troubleLimit = 1000
+
     private let sessions = Guarded(ShareSessionTable())
     private let partitions: SharePartitionSet
+    private let watch: DeadLetterWatch
     var view: CurrentView { partitions.context.view }
 
     package init(
@@ -24,6 +29,7 @@ package final class ShareLeader: Sendable {
                 view: view, world: world, states: coordinators.shareStates,
                 deadLetters: DeadLetters(coordinators, view: view, world: world), checks: checks,
                 damage: damage))
+        watch = DeadLetterWatch(partitions, on: coordinators.deadLetterPeers.loop)
     }
 
     // MARK: Requests
@@ -131,10 +137,12 @@ package final class ShareLeader: Sendable {
         for change in sessions.withLock({ $0.close(connection: id) }) { carryOut(change) }
     }
 
-    /// After each new view: drops share partitions whose leader epoch is over, and gives the others their settings.
+    /// After each new view: drops share partitions that another broker may have led, and gives the others their
+    /// settings and leader epoch.
     package func metadataChanged() {
         let cluster = view.now
         guard SupportedFeatures.hasShareGroups(cluster.image) else { return stop() }
+        watch.metadataChanged(to: cluster)
         for driver in partitions.all {
             do throws(Refusal) {
                 let led = try LedPartition(driver.key, in: cluster)
@@ -151,18 +159,56 @@ package final class ShareLeader: Sendable {
 
     /// Drops every share partition and session.
     package func stop() {
+        watch.stop()
         for driver in partitions.all { driver.end() }
         for change in sessions.withLock({ $0.closeAll() }) { carryOut(change) }
     }
 
-    // MARK: Metrics
+    // MARK: Metrics and health
 
     package var totals: ShareTotals { partitions.context.totals.withLock { $0 } }
     package var sessionCount: Int { sessions.withLock { $0.count } }
 
-    /// The loaded share partitions, and their records that wait for dead letters.
-    package func survey() -> (partitionCount: Int, archivingCount: Int) {
+    /// The loaded share partitions, those that are stalled, and their records that wait for dead letters.
+    package func survey() -> (partitionCount: Int, stalledCount: Int, archivingCount: Int) {
         let all = partitions.all
-        return (all.count, all.reduce(0) { $0 + $1.archivingCount })
+        let stalled = all.map(\.stall).count { $0.letters != nil || $0.state != nil }
+        return (all.count, stalled, all.reduce(0) { $0 + $1.archivingCount })
+    }
+
+    /// One for each group that is stalled on this broker, or whose dead-letter topic is unusable. The stalled
+    /// ones come first.
+    var troubles: [ListGroupsResponse.Trouble] {
+        let cluster = view.now
+        guard SupportedFeatures.hasShareGroups(cluster.image) else { return [] }
+        var (found, named) = ([ListGroupsResponse.Trouble](), Set<ExactString>())
+        func add(_ group: String, topic: String, isStalled: Bool, _ reason: String) {
+            guard found.count < Self.troubleLimit, named.insert(group.exact).inserted else {
+                return
+            }
+            var trouble = ListGroupsResponse.Trouble()
+            (trouble.groupId, trouble.deadLetterTopic) = (group, topic)
+            (trouble.isStalled, trouble.reason) = (isStalled, reason)
+            found.append(trouble)
+        }
+        for driver in partitions.all where !named.contains(driver.key.group) {
+            let (group, stall) = (driver.key.group, driver.stall)
+            if let error = stall.letters,
+                let topic = cluster.shareSettings(of: group).deadLetterTopic
+            {
+                let reason =
+                    cluster.problem(withDeadLetterTopic: topic)
+                    ?? "its dead letters cannot be written: \(error.message)"
+                add(group.text, topic: topic, isStalled: true, reason)
+            } else if let error = stall.state {
+                add(
+                    group.text, topic: "", isStalled: true,
+                    "its progress cannot be stored: \(error.message)")
+            }
+        }
+        for (group, topic, reason) in DeadLetterWatch.problems(in: cluster) {
+            add(group, topic: topic, isStalled: false, reason)
+        }
+        return found
     }
 }

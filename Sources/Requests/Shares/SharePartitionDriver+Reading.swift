@@ -9,7 +9,21 @@ internal import LogCore
 /// Acquired records, and the batches that hold them.
 struct AcquiredBatches: Sendable {
     let loan: ShareLoan
-    let region: FileRegion
+    let payload: Payload
+
+    /// - Parameter pieces: of the log. A single one is sent from its file.
+    fileprivate init(_ loan: ShareLoan, _ pieces: [FileRegion]) throws(FileError) {
+        self.loan = loan
+        if pieces.count == 1 {
+            payload = .file(pieces[0])
+            return
+        }
+        var writer = ByteWriter()
+        for piece in pieces {
+            writer.write(raw: try piece.file.read(count: piece.count, at: piece.position))
+        }
+        payload = .bytes(writer.finish())
+    }
 }
 
 /// Reading and acquiring happen in one hold of the lock, so two fetches never read the same records in vain.
@@ -28,26 +42,32 @@ extension SharePartitionDriver {
     ) throws(Refusal) -> AcquiredBatches? {
         var hasMore = false
         defer { if hasMore { waiters.wakeNext() } }
-        return try step { (machine, now) throws(Refusal) -> AcquiredBatches? in
+        let acquired = try step { (machine, now) throws(Refusal) -> (ShareLoan, [FileRegion])? in
             try machine.prepareFetch(at: now)
             for _ in 0..<Self.readLimit {
                 guard let read = try read(&machine, maxBytes: maxBytes),
                     let region = read.slice.region, region.count <= max(maxBytes, longestBatch)
                 else { return nil }
-                let batches = try checkedBatches(of: read, recordCount: demand.maximumRecords)
+                let batches = try checkedBatches(
+                    of: read, recordCount: demand.maximumRecords, among: machine.availableOffsets)
                 let loan = machine.acquire(from: batches.extents, demand, at: now)
                 if !loan.ranges.isEmpty {
-                    let start = batches.starts[loan.batches.lowerBound]
-                    return AcquiredBatches(
-                        loan: loan,
-                        region: FileRegion(
+                    let pieces = loan.batches.map { positions in
+                        let start = batches.starts[positions.lowerBound]
+                        return FileRegion(
                             file: region.file, position: region.position + start,
-                            count: batches.starts[loan.batches.upperBound] - start))
+                            count: batches.starts[positions.upperBound] - start)
+                    }
+                    return (loan, pieces)
                 }
                 if machine.nextOffset == read.slice.startOffset { return nil }
             }
             hasMore = true
             return nil
+        }
+        guard let (loan, pieces) = acquired else { return nil }
+        do throws(FileError) { return try AcquiredBatches(loan, pieces) } catch {
+            throw Refusal(.kafkaStorageError, "\(error)")
         }
     }
 
@@ -71,6 +91,11 @@ extension SharePartitionDriver {
                     isolation: machine.settings.readsCommitted ? .committed : .uncommitted,
                     maxBytes: min(maxBytes, Self.longestRead), minOneBatch: true)
             } catch {
+                // The replica is ahead of the view. An error would make members give up their locks, and
+                // the next view wakes the fetch.
+                if error.code == .fencedLeaderEpoch, continuingEpoch(in: context.view.now) != nil {
+                    return nil
+                }
                 if error.code == .fencedLeaderEpoch || error.code == .unknownLeaderEpoch {
                     throw Refusal(.notLeaderOrFollower, error.message)
                 }
@@ -90,12 +115,12 @@ extension SharePartitionDriver {
         return nil
     }
 
-    /// The first batches of a slice that hold so many records, as far as they may be sent.
+    /// The first batches of a slice that hold so many `available` records, as far as they may be sent.
     private func checkedBatches(
-        of read: PartitionSlice, recordCount: Int
+        of read: PartitionSlice, recordCount: Int, among available: [Range<Int64>]
     ) throws(Refusal) -> SliceBatches {
         let slice = read.slice
-        var batches = try SliceBatches(of: read, recordCount: recordCount)
+        var batches = try SliceBatches(of: read, recordCount: recordCount, among: available)
         // If a check is needed, it covers the whole slice, and so the next fetches too.
         let isTrusted = batches.byteCount > 0 && batches.byteCount <= slice.trust.byteCount
         switch context.checks.verdict(
@@ -121,11 +146,12 @@ private struct SliceBatches {
 
     var byteCount: Int { starts[extents.count] }
 
-    /// Reads headers until they cover `recordCount` offsets that have something to deliver.
-    init(of read: PartitionSlice, recordCount: Int) throws(Refusal) {
+    /// Reads headers until they cover `recordCount` available offsets that have something to deliver.
+    init(of read: PartitionSlice, recordCount: Int, among available: [Range<Int64>]) throws(Refusal)
+    {
         // By producer, the latest first.
         var aborted = Dictionary(grouping: (read.aborted ?? []).reversed(), by: \.producerID)
-        var wanted = Int64(recordCount)
+        var (wanted, available) = (Int64(recordCount), available[...])
         do throws(LogError) {
             try read.slice.forEachHeader { header in
                 var content = BatchExtent.Content.records
@@ -144,9 +170,14 @@ private struct SliceBatches {
                 extents.append(
                     BatchExtent(first: header.baseOffset, last: header.lastOffset, content: content)
                 )
-                let first = max(header.baseOffset, read.slice.startOffset)
-                if content == .records, header.lastOffset >= first {
-                    wanted -= header.lastOffset.distance(from: first) + 1
+                let (first, last) = (header.baseOffset.rawValue, header.lastOffset.rawValue)
+                while let range = available.first, range.lowerBound <= last {
+                    if content == .records {
+                        wanted -= max(
+                            0, min(range.upperBound - 1, last) - max(range.lowerBound, first) + 1)
+                    }
+                    if range.upperBound - 1 > last { break }
+                    available.removeFirst()
                 }
                 return wanted > 0
             }

@@ -3,13 +3,14 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 internal import Synchronization
 
-/// Runs a `SharePartition` for one leader epoch. Callable from any thread.
+/// Runs a `SharePartition` while this broker leads its partition without a break. Callable from any thread.
 ///
-/// States: *loaded*; *ended*, for good, when the epoch is over, or when no session has the partition and the
+/// States: *loaded*; *ended*, for good, when another broker may have led, or when no session has the partition and the
 /// machine is idle. Each input takes the lock once. Effects are carried out after it is released, so a response
 /// or a write that completes at once can never deadlock.
 final class SharePartitionDriver: PartitionWaiter, Sendable {
@@ -24,12 +25,13 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
 
     let key: SharePartitionKey
     let partition: Partition
-    let epoch: LeaderEpoch
     let context: ShareContext
     let waiters = ShareWaiters()
     private let state: Guarded<State>
     /// Set under the lock.
     private let isEnded = Atomic(false)
+    /// The machine's leader epoch. Set under the lock.
+    private let currentEpoch: Atomic<Int32>
     private let scope: Scope
     private let alarm: LoopBound<Alarm>
     private let didEnd: @Sendable (SharePartitionDriver) -> Void
@@ -45,11 +47,11 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     ) {
         self.key = key
         self.partition = partition
-        self.epoch = epoch
+        currentEpoch = Atomic(epoch.rawValue)
         self.context = context
         self.didEnd = didEnd
         let machine = SharePartition(
-            leaderEpoch: epoch, settings: view.shareSettings(of: key.group))
+            leaderEpoch: epoch, settings: Self.settings(of: key, reading: partition, in: view))
         state = Guarded(State(machine: machine, view: view), rank: .registry)
         let scope = Scope(on: loop)
         self.scope = scope
@@ -57,11 +59,31 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     }
 
     var hasEnded: Bool { isEnded.load(ordering: .relaxed) }
+    var epoch: LeaderEpoch { LeaderEpoch(currentEpoch.load(ordering: .relaxed)) }
     var archivingCount: Int { state.withLock { $0.machine.archivingCount } }
+    var stall: (letters: Refusal?, state: Refusal?) { state.withLock { $0.machine.stall } }
 
-    /// Whether it is the driver for a request that found this partition and epoch, possibly in an old view.
+    /// Whether it is the driver for a request that found this broker leading this partition in this epoch,
+    /// possibly in an old view.
     func serves(_ other: Partition, in otherEpoch: LeaderEpoch) -> Bool {
-        !hasEnded && (epoch > otherEpoch || epoch == otherEpoch && partition === other)
+        let own = epoch
+        return !hasEnded
+            && (own > otherEpoch
+                || partition === other && Self.isUnbroken(from: own, to: otherEpoch))
+    }
+
+    /// The view's leader epoch, if this broker has led from its own epoch up to that one.
+    func continuingEpoch(in view: ClusterView) -> LeaderEpoch? {
+        guard let image = view.image.topic(key.topic)?[key.partition],
+            image.leader == view.settings.nodeID,
+            Self.isUnbroken(from: epoch, to: image.leaderEpoch)
+        else { return nil }
+        return image.leaderEpoch
+    }
+
+    /// Another leader would have had an epoch between the two.
+    private static func isUnbroken(from own: LeaderEpoch, to other: LeaderEpoch) -> Bool {
+        (0...1).contains(Int64(other.rawValue) - Int64(own.rawValue))
     }
 
     // MARK: Inputs
@@ -75,6 +97,12 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             state.machine.sessionJoined()
             return true
         }
+    }
+
+    /// Reads the state and chooses the start offset, unless that is done or under way.
+    func load() {
+        guard state.withLock({ $0.machine.needsLoading }) else { return }
+        advance { machine, now in try? machine.prepareFetch(at: now) }
     }
 
     func detach() {
@@ -92,7 +120,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         do throws(Refusal) {
             try state.withLock { (state) throws(Refusal) in
                 if hasEnded { throw state.ending }
-                refreshSettings(&state)
+                followView(&state)
                 try state.machine.acknowledge(
                     acknowledgements, by: member, at: context.world.clock.monotonic(), reply: reply)
             }
@@ -117,13 +145,15 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     ) throws(Refusal) -> Value {
         var (effects, tally, isLast) = ([SharePartition.Effect](), SharePartition.Tally(), false)
         defer {
-            if tally != .init() { context.totals.withLock { [tally] in $0.add(tally) } }
+            if tally != .init() {
+                context.totals.withLock { [tally] in $0.add(tally, of: key.group) }
+            }
             for effect in effects { carryOut(effect) }
             if isLast { cleanUp() }
         }
         return try state.withLock { (state) throws(Refusal) in
             if hasEnded { throw state.ending }
-            refreshSettings(&state)
+            followView(&state)
             let now = context.world.clock.monotonic()
             defer {
                 effects = state.machine.takeEffects(at: now)
@@ -148,10 +178,23 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         cleanUp()
     }
 
-    private func refreshSettings(_ state: inout State) {
+    private func followView(_ state: inout State) {
         let view = context.view.now
         if view === state.view { return }
-        (state.view, state.machine.settings) = (view, view.shareSettings(of: key.group))
+        state.view = view
+        state.machine.settings = Self.settings(of: key, reading: partition, in: view)
+        guard let next = continuingEpoch(in: view), next != epoch else { return }
+        currentEpoch.store(next.rawValue, ordering: .relaxed)
+        state.machine.continueLeading(in: next)
+    }
+
+    /// A group that reads its own dead-letter topic writes no letters about letters: they would never end.
+    private static func settings(
+        of key: SharePartitionKey, reading partition: Partition, in view: ClusterView
+    ) -> ShareGroupSettings {
+        var settings = view.shareSettings(of: key.group)
+        if settings.deadLetterTopic == partition.id.topic { settings.deadLetterTopic = nil }
+        return settings
     }
 
     private func cleanUp() {
@@ -167,6 +210,10 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         switch effect {
         case .read:
             context.states.read(key, leaderEpoch: epoch) { [self] result in
+                // A counter that is shown from 0 on lets Prometheus see its first rise.
+                if case .success = result {
+                    context.totals.withLock { $0.add(DroppedRecords(), of: key.group) }
+                }
                 advance { $0.didRead(result, at: $1) }
             }
         case .chooseStart(let reset): chooseStart(reset)
@@ -226,7 +273,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         let letters = ranges.map {
             DeadLetter(
                 first: $0.first, last: $0.last, deliveryCount: $0.deliveryCount,
-                cause: $0.wasRejected ? .rejected : .deliveryLimit)
+                cause: $0.failure)
         }
         let count = ranges.reduce(0) { $0 + Int($1.last.distance(from: $1.first)) + 1 }
         let committed = Guarded(0)
@@ -244,7 +291,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
                     "cannot write \(count - written) dead letters for \(partition.id) of share group "
                         + "\(key.group.debugDescription), and will try again: \(refusal.message)")
             }
-            advance { $0.didWriteLetters(ranges, count: written, at: $1) }
+            advance { $0.didWriteLetters(ranges, count: written, error: refusal, at: $1) }
         }
     }
 }

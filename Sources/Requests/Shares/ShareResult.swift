@@ -81,7 +81,7 @@ extension ShareFetchResponse {
                     hints.leader(of: result.key, after: result.fetchError)
                     ?? hints.leader(of: result.key, after: result.acknowledgeError) ?? .unknown
                 // Java's client refuses null.
-                data.records = result.batches.map { .file($0.region) } ?? .bytes(.empty)
+                data.records = result.batches?.payload ?? .bytes(.empty)
                 data.acquiredRecords = (result.batches?.loan.ranges ?? []).messages {
                     acquired, range in
                     (acquired.firstOffset, acquired.lastOffset) = (

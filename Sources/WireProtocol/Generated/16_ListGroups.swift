@@ -13,6 +13,8 @@ package struct ListGroupsRequest: RequestMessage {
 
     package var statesFilter: [String] = []
     package var typesFilter: [String] = []
+    /// An extension of Apus: asks for `troubles`. Kafka ignores it.
+    package var includeTroubles: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -26,7 +28,13 @@ package struct ListGroupsRequest: RequestMessage {
             typesFilter = try reader.readStrings(compact: true)
         }
         if version >= 3 {
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: includeTroubles = try reader.readBool()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
     }
 
@@ -38,7 +46,13 @@ package struct ListGroupsRequest: RequestMessage {
             writer.write(strings: typesFilter, compact: true)
         }
         if version >= 3 {
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if includeTroubles {
+                var field = ByteWriter(capacity: 64)
+                field.write(includeTroubles)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }
@@ -52,6 +66,8 @@ package struct ListGroupsResponse: ResponseMessage {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: Int16 = 0
     package var groups: [ListedGroup] = []
+    /// An extension of Apus: the share groups that this broker finds stalled, or about to stall.
+    package var troubles: [Trouble] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -65,7 +81,14 @@ package struct ListGroupsResponse: ResponseMessage {
         errorCode = try reader.readInt16()
         groups = try reader.readArray(of: ListedGroup.self, compact: compact, version: version)
         if version >= 3 {
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: troubles = try reader.readArray(
+                    of: Trouble.self, compact: true, version: version)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
     }
 
@@ -77,7 +100,13 @@ package struct ListGroupsResponse: ResponseMessage {
         writer.write(errorCode)
         writer.write(array: groups, compact: compact, version: version)
         if version >= 3 {
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if !troubles.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(array: troubles, compact: true, version: version)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 
@@ -122,6 +151,33 @@ package struct ListGroupsResponse: ResponseMessage {
             if version >= 3 {
                 writer.write(taggedFields: unknownTaggedFields)
             }
+        }
+    }
+
+    package struct Trouble: WireMessage {
+        package var groupId: String = ""
+        /// Empty if the trouble has nothing to do with dead letters.
+        package var deadLetterTopic: String = ""
+        package var isStalled: Bool = false
+        package var reason: String = ""
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            groupId = try reader.readString(compact: true)
+            deadLetterTopic = try reader.readString(compact: true)
+            isStalled = try reader.readBool()
+            reason = try reader.readString(compact: true)
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(string: groupId, compact: true)
+            writer.write(string: deadLetterTopic, compact: true)
+            writer.write(isStalled)
+            writer.write(string: reason, compact: true)
+            writer.write(taggedFields: unknownTaggedFields)
         }
     }
 }

@@ -53,18 +53,32 @@ package struct DeleteShareGroupStateRequest: RequestMessage {
 
     package struct PartitionData: WireMessage {
         package var partition: Int32 = 0
+        /// An extension of Apus: state with a higher epoch stays. Kafka ignores it.
+        package var stateEpoch: Int32 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             partition = try reader.readInt32()
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: stateEpoch = try reader.readInt32()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(partition)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if stateEpoch != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(stateEpoch)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }

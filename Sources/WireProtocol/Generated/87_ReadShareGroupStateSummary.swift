@@ -13,6 +13,9 @@ package struct ReadShareGroupStateSummaryRequest: RequestMessage {
 
     package var groupId: String = ""
     package var topics: [ReadStateSummaryData] = []
+    /// An extension of Apus: asks for the `pendingLetters` of the partitions that this broker
+    /// leads.
+    package var pendingLettersOf: Int32 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -22,13 +25,25 @@ package struct ReadShareGroupStateSummaryRequest: RequestMessage {
         groupId = try reader.readString(compact: true)
         topics = try reader.readArray(
             of: ReadStateSummaryData.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 10000: pendingLettersOf = try reader.readInt32()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(string: groupId, compact: true)
         writer.write(array: topics, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if pendingLettersOf != -1 {
+            var field = ByteWriter(capacity: 64)
+            field.write(pendingLettersOf)
+            tags.add(10000, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package struct ReadStateSummaryData: WireMessage {
@@ -80,6 +95,8 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var results: [ReadStateSummaryResult] = []
+    /// An extension of Apus: share partitions with records that wait for their dead letters.
+    package var pendingLetters: [PendingPartition] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -88,12 +105,25 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
         try reader.check(version, in: Self.versions)
         results = try reader.readArray(
             of: ReadStateSummaryResult.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 10000: pendingLetters = try reader.readArray(
+                of: PendingPartition.self, compact: true, version: version)
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(array: results, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if !pendingLetters.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: pendingLetters, compact: true, version: version)
+            tags.add(10000, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
@@ -169,6 +199,29 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
 
         package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
             visit(errorCode)
+        }
+    }
+
+    package struct PendingPartition: WireMessage {
+        package var groupId: String = ""
+        package var topicId: UUID128 = .zero
+        package var partition: Int32 = 0
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            groupId = try reader.readString(compact: true)
+            topicId = try reader.readUUID()
+            partition = try reader.readInt32()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(string: groupId, compact: true)
+            writer.write(topicId)
+            writer.write(partition)
+            writer.write(taggedFields: unknownTaggedFields)
         }
     }
 }

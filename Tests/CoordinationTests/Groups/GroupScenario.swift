@@ -16,6 +16,8 @@ final class GroupScenario: CustomStringConvertible {
     private(set) var answers: [ShardTicket: GroupAnswer] = [:]
     /// Orders that nobody has carried out yet.
     var orders: [ShareStateOrder] = []
+    /// The orders that only look for lost state.
+    private(set) var checks: [ShareStateOrder] = []
     /// How often a timer was set, in all.
     private(set) var timersSet = 0
     /// What the log says to an append, if it takes none.
@@ -70,6 +72,7 @@ final class GroupScenario: CustomStringConvertible {
                 timers[timer] = time
                 timersSet += 1
             case .cancelTimer(let timer): timers[timer] = nil
+            case .order(let order) where order.items.first?.change == .restore: checks.append(order)
             case .order(let order): orders.append(order)
             case .note: break
             }

@@ -103,7 +103,7 @@ struct ShareGroupTests {
         #expect(try world.listed() == ["g share Empty"])
     }
 
-    @Test("a partition added to a known topic starts at 0, and a re-created topic starts afresh")
+    @Test("a partition added to a known topic starts at 0, and so does a re-created topic")
     func topicChanges() throws {
         let world = try ConsumerScenario(topics: [("t", 1)])
         var a = try world.worker("a")
@@ -118,7 +118,7 @@ struct ShareGroupTests {
         #expect(a.assigned.isEmpty && world.groups.orders.isEmpty)
         try world.create("t", 2)
         try world.beat(&a)
-        #expect(world.finishOrders().map(\.startOffsets) == [[-1, -1]])
+        #expect(world.finishOrders().map(\.startOffsets) == [[0, 0]])
         try world.beat(&a)
         #expect(a.assigned.topics.map(\.id) == [world.id(of: "t")])
     }
@@ -255,5 +255,16 @@ struct ShareGroupTests {
         #expect(try world.beat(&client, group: "workers", listsTopics: true) == .noError)
         #expect(client.epoch == member.memberEpoch && client.assigned == initialized)
         #expect(world.groups.orders.isEmpty)
+    }
+
+    @Test("a steady group looks for lost state twice a minute")
+    func checksState() throws {
+        let scenario = try ConsumerScenario(topics: [("t", 2)])
+        var member = try scenario.worker("a")
+        for _ in 0..<13 {
+            scenario.pass(milliseconds: 5000)
+            try scenario.beat(&member)
+        }
+        #expect(scenario.groups.checks.map(\.items.count) == [2, 2])
     }
 }

@@ -91,9 +91,13 @@ private struct ModelRun {
         try #require(!isExact || loan.recordCount <= limit)
         let confirmed = Set(accepted.filter { $0.outcome.code == .noError }.flatMap(\.offsets))
         for range in loan.ranges {
-            let sent = share.log[loan.batches]
-            try #require(sent.first?.first ?? Offset(.max) <= range.first)
-            try #require(sent.last?.last ?? .none >= range.last)
+            let pieces = loan.batches.map { share.log[$0] }
+            try #require(pieces.joined().allSatisfy { $0.content != .aborted })
+            try #require(
+                pieces.contains {
+                    $0.first?.first ?? Offset(.max) <= range.first
+                        && $0.last?.last ?? .none >= range.last
+                })
             for offset in Int(range.first.rawValue)...Int(range.last.rawValue) {
                 try #require(deliverable.contains(offset) && !confirmed.contains(offset))
                 try #require(records[offset].state == .available)

@@ -14,7 +14,7 @@ import Testing
     func batchOptimized() {
         let share = Fixture([0...9, 10...19, 20...29, 30...39])
         #expect(share.fetch(25, batchSize: 15) == ["0-19×1", "20-29×1"])
-        #expect(share.loan(to: "b").batches == 3..<4)
+        #expect(share.loan(to: "b").batches == [3..<4])
         #expect(share.fetch() == [] && share.writeCount == 0)
     }
 
@@ -31,8 +31,7 @@ import Testing
         share.fetch(20)
         share.acknowledge(3...4, .release)
         let loan = share.loan(to: "b")
-        #expect(loan.batches == 0..<1 && loan.recordCount == 2)
-        #expect(share.fetch(by: "b") == ["20-29×1"])
+        #expect(loan.batches == [0..<1, 2..<3] && loan.recordCount == 12)
     }
 
     @Test("a full window lends only what is inside it, and wakes a fetch when it moves")
@@ -77,7 +76,7 @@ import Testing
         ]
         share.log = batches.map { BatchExtent(first: Offset($0), last: Offset($1), content: $2) }
         let loan = share.loan()
-        #expect(loan.batches == 2..<5 && loan.ranges.map(\.first.rawValue) == [9, 12])
+        #expect(loan.batches == [2..<5] && loan.ranges.map(\.first.rawValue) == [9, 12])
         share.acknowledge(12...12, .accept)
         share.finishWrites()
         #expect(share.lag == 2)
@@ -253,13 +252,14 @@ import Testing
         #expect(share.letters == nil)
         share.finishWrites()
         for _ in 0..<20 {
-            #expect(share.letters?.map(\.wasRejected) == [true, false])
+            #expect(share.letters?.map(\.failure) == [.rejected, .deliveryLimit])
             share.finishLetters(failed: true)
             #expect(share.letters == nil && share.lag == 2 && !share.machine.isIdle)
             share.wait(10_000)
         }
         share.changeLeader()
-        #expect(share.fetch() == [] && share.letters?.map(\.wasRejected) == [true, false])
+        #expect(
+            share.fetch() == [] && share.letters?.map(\.failure) == [.rejected, .deliveryLimit])
         share.finishLetters()
         share.finishWrites()
         #expect(share.lag == 0 && share.machine.isIdle)

@@ -390,6 +390,9 @@ struct MetricsContentTests {
         let client = try fixture.connect()
         try client.createTopic("t")
         try client.commit("g", "t", [(0, 0)])
+        let topic = try ShareWorker.initialize("t", at: 0, through: client)
+        #expect(try client.produce("t", batch(["a"])).errorCode == 0)
+        #expect(try ShareWorker("1", client, topic: topic).fetch().acquired == ["0-0×1"])
         let shown = try fixture.scrape().families.sorted()
         let root = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(4)
         let path = root.joined(separator: "/") + "/docs/monitoring.md"

@@ -117,6 +117,17 @@ extension GroupShard {
         return step.effects
     }
 
+    /// A share coordinator did not have the state of a partition that the group has initialized.
+    package mutating func restored(_ key: SharePartitionKey, at now: ShardTime) -> [GroupEffect] {
+        var step = begin(at: now)
+        let topic = cluster.topic(key.topic)?.name ?? "\(key.topic)"
+        step.note(
+            .warn,
+            "share group \(key.group.debugDescription) had lost its state in \(topic)-\(key.partition), "
+                + "and starts again at the earliest record")
+        return step.effects
+    }
+
     mutating func shareOperationTimedOut(in id: String, _ step: inout GroupStep) {
         guard case .share(let group)? = groups[id], let order = group.operation?.order else {
             return

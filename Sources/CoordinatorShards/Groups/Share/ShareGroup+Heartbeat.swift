@@ -32,7 +32,9 @@ extension ShareGroup {
         let hasResubscribed = known?.profile.reads(sameAs: profile) == false
         let isChanged = known == nil || hasResubscribed
         if isChanged || seenTopics != context.cluster.topicsChanged || isRetryDue(at: context.now) {
-            change.operation = updatePartitions(raisingEpoch: isChanged, context, &draft)
+            let awaited = findAwaitedTopics(of: draft.image, in: context.cluster)
+            change.awaitedTopics = awaited
+            change.operation = updatePartitions(raisingEpoch: isChanged, awaited, context, &draft)
             change.seenTopics = context.cluster.topicsChanged
         }
         if draft.image.epoch > draft.image.assignmentEpoch,
@@ -81,12 +83,26 @@ extension ShareGroup {
         }
     }
 
+    /// The subscribed topics that do not exist, or were created during the subscription and have no state yet.
+    private func findAwaitedTopics(of next: ShareGroupImage, in cluster: MetadataImage) -> Set<
+        ExactString
+    > {
+        var earlier = image.partitions.topicNames(missingIn: cluster)
+        if !earlier.isEmpty { earlier.formIntersection(image.subscribedNames) }
+        earlier.formUnion(awaitedTopics)
+        return next.subscribedNames.filter { name in
+            guard let topic = cluster.topic(named: name.text) else { return true }
+            return earlier.contains(name) && image.partitions.initialized[topic.id].isEmpty
+        }
+    }
+
     /// Compares the group's partitions with the subscribed topics, and raises the epoch if the target
     /// is out of date.
     ///
     /// - Returns: the initialization of the missing partitions, if it can start now.
     private func updatePartitions(
-        raisingEpoch isChanged: Bool, _ context: ShareContext, _ draft: inout ShareDraft
+        raisingEpoch isChanged: Bool, _ awaited: Set<ExactString>, _ context: ShareContext,
+        _ draft: inout ShareDraft
     ) -> ShareOperation? {
         let subscribed = draft.image.subscribedPartitions(in: context.cluster)
         var partitions = image.partitions
@@ -104,9 +120,11 @@ extension ShareGroup {
         if partitions != image.partitions { draft.write(.shareGroup(id, partitions: partitions)) }
         if missing.isEmpty { return nil }
         // A partition added to a topic that the group reads starts at 0, or `latest` would skip its
-        // first records (KAFKA-20742).
+        // first records (KAFKA-20742). So does a topic that is newer than the subscription.
+        let newer = Set(awaited.compactMap { context.cluster.topicIDs[$0] })
         let order = ShareStateOrder(draft.image, missing) { topic, _ in
-            .initialize(startOffset: initialized[topic].isEmpty ? .none : .zero)
+            let isNew = newer.contains(topic) || !initialized[topic].isEmpty
+            return .initialize(startOffset: isNew ? .zero : .none)
         }
         return ShareOperation(order: order, started: context.now)
     }

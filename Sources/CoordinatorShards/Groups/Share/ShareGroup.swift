@@ -12,11 +12,14 @@ internal import ApusWireProtocol
 /// changes nothing: it yields records and a `ShareGroupChange`, which `follow` applies after the
 /// records have been replayed. A steady heartbeat costs no record and no timer.
 ///
-/// A restart loses deadlines and the operation. The next heartbeat initializes what is missing, and
-/// administrators repeat their requests.
+/// A restart loses deadlines, the operation and `awaitedTopics`. The next heartbeat initializes what is
+/// missing, and administrators repeat their requests. Now and then a heartbeat also orders a check that
+/// the share coordinators still have the initialized partitions.
 package struct ShareGroup: Sendable {
     /// Milliseconds after which an operation counts as failed.
     static let operationTimeout: Int64 = 30_000
+    /// Milliseconds between two checks for lost state.
+    static let checkInterval: Int64 = 30_000
 
     package private(set) var image: ShareGroupImage
     private var deadlines: [ExactString: MonotonicTime] = [:]
@@ -27,6 +30,9 @@ package struct ShareGroup: Sendable {
     private(set) var assignedAt: MonotonicTime?
     /// After a failed initialization: the earliest time of the next attempt.
     private(set) var retryAt: MonotonicTime?
+    /// Topics that members subscribed to before they were created, until they are initialized.
+    private(set) var awaitedTopics: Set<ExactString> = []
+    private var nextCheck: MonotonicTime?
     private var backoff = Backoff(1_000...30_000)
 
     init(id: String) { image = ShareGroupImage(id: id) }
@@ -65,6 +71,7 @@ package struct ShareGroupChange: Sendable {
     var removed: String?
     /// Set if the partitions were compared with the cluster's topics.
     var seenTopics: Offset?
+    var awaitedTopics: Set<ExactString> = []
     var hasAssigned = false
     var operation: ShareOperation?
 }
@@ -79,7 +86,7 @@ extension ShareGroup {
         }
         if change.hasAssigned { assignedAt = step.now.monotonic }
         if let topics = change.seenTopics {
-            seenTopics = topics
+            (seenTopics, awaitedTopics) = (topics, change.awaitedTopics)
             if isRetryDue(at: step.now.monotonic) { retryAt = nil }
         }
         if let operation = change.operation {
@@ -88,6 +95,18 @@ extension ShareGroup {
             step.setTimer(
                 .shareOperation(group: id.exact),
                 at: operation.started.adding(milliseconds: Self.operationTimeout))
+        }
+        if isEmpty { awaitedTopics = [] }
+        if change.renewed != nil { orderCheckIfDue(&step) }
+    }
+
+    private mutating func orderCheckIfDue(_ step: inout GroupStep) {
+        let now = step.now.monotonic
+        guard operation == nil, nextCheck ?? now <= now else { return }
+        nextCheck = now.adding(milliseconds: Self.checkInterval)
+        let initialized = image.partitions.initialized
+        if !initialized.isEmpty {
+            step.order(ShareStateOrder(image, initialized) { _, _ in .restore })
         }
     }
 
@@ -99,6 +118,7 @@ extension ShareGroup {
         (operation, seenTopics, assignedAt) = (nil, nil, nil)
         retryAt = hasFailed ? step.now.monotonic.adding(milliseconds: backoff.next()) : nil
         if !hasFailed { backoff.reset() }
+        nextCheck = nextCheck ?? step.now.monotonic.adding(milliseconds: Self.checkInterval)
     }
 
     /// Gives every member a whole session.

@@ -28,13 +28,18 @@ package struct ShareGroupImage: GroupImage, Sendable {
 
     var stateName: String { members.isEmpty ? "Empty" : "Stable" }
 
-    /// All partitions of the topics that members subscribe to.
-    func subscribedPartitions(in cluster: MetadataImage) -> AssignedPartitions {
+    /// The topics that members subscribe to, whether they exist or not.
+    var subscribedNames: Set<ExactString> {
         var names: Set<ExactString> = []
         for member in members.values {
             names.formUnion(member.profile.subscription.topics.lazy.map(\.exact))
         }
-        return AssignedPartitions(allOf: names.compactMap { cluster.topic(named: $0.text) })
+        return names
+    }
+
+    /// All partitions of those topics.
+    func subscribedPartitions(in cluster: MetadataImage) -> AssignedPartitions {
+        AssignedPartitions(allOf: subscribedNames.compactMap { cluster.topic(named: $0.text) })
     }
 
     /// The partitions that are in the target of at least one member.

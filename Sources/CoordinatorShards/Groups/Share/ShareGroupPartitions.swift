@@ -24,6 +24,11 @@ struct ShareGroupPartitions: Equatable, Sendable {
 
     func has(_ topic: TopicID) -> Bool { names[topic] != nil }
 
+    /// The names of its topics that have been deleted.
+    func topicNames(missingIn cluster: MetadataImage) -> Set<ExactString> {
+        Set(names.filter { cluster.topic($0.key) == nil }.map(\.value.exact))
+    }
+
     /// Initializing replaces any state, so it also ends a deletion that was interrupted.
     mutating func beginInitializing(_ partitions: AssignedPartitions, in cluster: MetadataImage) {
         initializing = initializing.union(partitions.subtracting(initialized))

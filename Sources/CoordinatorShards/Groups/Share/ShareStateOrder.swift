@@ -1,12 +1,14 @@
 package import ApusPrimitives
 
-/// Asks the share coordinators to initialize or delete share partitions of one group. The results go
+/// Asks the share coordinators to initialize, delete or restore share partitions of one group. The results go
 /// to `GroupShard.finished`.
 package struct ShareStateOrder: Sendable {
     package enum Change: Equatable, Sendable {
         /// With `.none`, the partition's leader chooses by `share.auto.offset.reset`.
         case initialize(startOffset: Offset)
         case delete
+        /// Create the state again if it is missing. An order of these has no results.
+        case restore
     }
 
     package struct Item: Sendable {

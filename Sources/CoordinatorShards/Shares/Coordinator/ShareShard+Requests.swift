@@ -7,8 +7,12 @@ package enum ShareStateOperation: Equatable, Sendable {
     case initialize(stateEpoch: Int32, startOffset: Offset)
     case read(LeaderEpoch)
     case write(SharePartitionState)
-    case delete
+    /// Leaves a state with a higher epoch alone: a deletion may arrive after the group was created again.
+    /// Kafka sends no epoch.
+    case delete(stateEpoch: Int32?)
     case summary
+
+    package var isDeletion: Bool { if case .delete = self { true } else { false } }
 }
 
 /// The state for a read or a summary; `.absent` for the other operations.
@@ -46,7 +50,7 @@ extension ShareShard {
         guard !key.group.text.isEmpty, key.group.text.fitsRecord, key.partition.rawValue >= 0 else {
             throw Refusal(.invalidRequest, "the group id or the partition is invalid")
         }
-        guard operation == .delete || cluster.topic(key.topic)?[key.partition] != nil else {
+        guard operation.isDeletion || cluster.topic(key.topic)?[key.partition] != nil else {
             throw Refusal(
                 .unknownTopicOrPartition, "topic \(key.topic) has no partition \(key.partition)")
         }
@@ -55,8 +59,10 @@ extension ShareShard {
             return try initialize(key, stateEpoch: epoch, startOffset: start, at: now)
         case .read(let epoch): return try read(key, leaderEpoch: epoch)
         case .write(let change): return try write(key, change)
-        case .delete:
-            if entries[key] == nil { return .answer(.absent) }
+        case .delete(let epoch):
+            guard let entry = entries[key], entry.state.stateEpoch <= epoch ?? .max else {
+                return .answer(.absent)
+            }
             return .append(ShareAppend(record: .snapshot(of: key, nil)))
         case .summary:
             var state = entries[key]?.state ?? .absent

@@ -28,7 +28,7 @@ extension ShareShard {
         case .idle: return []
         case .waiting:
             // If the log has nothing but the latest snapshots, new ones would free nothing.
-            let rewrites = logEnd.distance(from: oldestNeeded) > Int64(overview.partitions)
+            let rewrites = logEnd.distance(from: oldestNeeded) > Int64(entries.count)
             return visit(from: entries.keys.first { _ in true }, rewrites: rewrites, at: now)
         case .visiting(let key?, let rewrites): return visit(from: key, rewrites: rewrites, at: now)
         case .visiting(nil, _):
@@ -36,7 +36,7 @@ extension ShareShard {
             let delay = min(Self.pruneDelay, settings.pruneInterval / 2)
             let time = now.monotonic.adding(milliseconds: delay)
             return [.setTimer(.prune(before: oldestNeeded), at: time)]
-                + (overview.partitions == 0 ? [] : scheduleUpkeep(at: now))
+                + (entries.count == 0 ? [] : scheduleUpkeep(at: now))
         }
     }
 

@@ -14,7 +14,7 @@ package import ApusWireProtocol
 /// | initialize | a snapshot without ranges, whose state epoch fences the writes from before |
 /// | read | an update if the leader epoch is new, which fences the previous leader |
 /// | write | an update, and a snapshot after `updatesPerSnapshot` of them |
-/// | delete | a tombstone |
+/// | delete | a tombstone, unless the state is newer than the deletion |
 /// | time | tombstones for deleted topics, snapshots of idle share partitions, an order to prune |
 ///
 /// Invariant: the log from `Entry.snapshotOffset` on restores an entry's state.
@@ -34,11 +34,6 @@ package struct ShareShard: CoordinatorShard, ~Copyable {
         case prune(before: Offset)
     }
 
-    package struct Overview: Sendable {
-        package internal(set) var partitions = 0
-        package internal(set) var ranges = 0
-    }
-
     struct Entry: Sendable {
         var state: SharePartitionState
         var snapshotOffset: Offset
@@ -56,8 +51,11 @@ package struct ShareShard: CoordinatorShard, ~Copyable {
     let settings: ShareCoordinatorSettings
     let memory: MemoryAllowance
     package var cluster: MetadataImage
-    package private(set) var overview = Overview()
     private(set) var entries = SharedMap<SharePartitionKey, Entry>()
+    /// Of all entries.
+    private(set) var rangeCount = 0
+    /// The entries with records that wait for their dead letters.
+    private(set) var archiving = SharedMap<SharePartitionKey, Bool>()
     /// The offset after the last record.
     private(set) var logEnd = Offset.zero
     var upkeep = Upkeep.idle
@@ -114,8 +112,9 @@ package struct ShareShard: CoordinatorShard, ~Copyable {
 
         let partitions = (entry == nil ? 0 : 1) - (before == nil ? 0 : 1)
         let ranges = (entry?.state.ranges.count ?? 0) - (before?.state.ranges.count ?? 0)
-        overview.partitions += partitions
-        overview.ranges += ranges
+        rangeCount += ranges
+        let isArchiving = entry?.state.ranges.contains { $0.state == .archiving } ?? false
+        if isArchiving != (archiving[key] != nil) { archiving[key] = isArchiving ? true : nil }
         let bytes = partitions * (key.group.text.utf8.count + 384) + ranges * 48
         taken += bytes
         memory.take(bytes)

@@ -185,8 +185,13 @@ extension WriteShareGroupStateResponse.PartitionResult: ShareStateResponsePart {
 extension DeleteShareGroupStateRequest: ShareStateRequest {}
 extension DeleteShareGroupStateRequest.DeleteStateData: ShareStateTopic {}
 extension DeleteShareGroupStateRequest.PartitionData: ShareStateRequestPart {
-    package func operation() -> ShareStateOperation { .delete }
-    package mutating func set(_: ShareStateOperation) {}
+    package func operation() -> ShareStateOperation {
+        .delete(stateEpoch: stateEpoch < 0 ? nil : stateEpoch)
+    }
+
+    package mutating func set(_ operation: ShareStateOperation) {
+        if case .delete(let epoch?) = operation { stateEpoch = epoch }
+    }
 }
 extension DeleteShareGroupStateResponse: ShareStateResponse {}
 extension DeleteShareGroupStateResponse.DeleteStateResult: ShareStateTopic {}

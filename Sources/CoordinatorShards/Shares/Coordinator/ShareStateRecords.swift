@@ -83,6 +83,10 @@ extension SharePartitionState {
     package static let absent = SharePartitionState(
         stateEpoch: 0, leaderEpoch: .zero, startOffset: .none)
 
+    /// The state epoch of a share partition that was created again because its state was lost. It is below
+    /// those of all groups, so initializing with it never replaces a state.
+    package static let restoredEpoch: Int32 = 0
+
     /// With its ranges in order, without overlap, and cut at the start offset.
     package var normalized: SharePartitionState {
         var state = self

@@ -16,6 +16,8 @@ extension SharePartition {
 
     /// What the inputs since the last call ask for, in order.
     package mutating func takeEffects(at now: MonotonicTime) -> [Effect] {
+        // Records below the log's start may have been released since.
+        logStarts(at: Offset(logStart))
         let mayWriteLetters = lettering.isDue(at: now)
         if phase == .active, mayWriteLetters || settings.deadLetterTopic == nil { startLetters() }
         if storing.isDue(at: now) { startStoring() }
@@ -46,7 +48,10 @@ extension SharePartition {
     private mutating func startStoring() {
         switch phase {
         case .loading: effects.append(.read)
-        case .choosing: effects.append(.chooseStart(settings.offsetReset))
+        case .choosing:
+            // Nobody knows how far the group had come, and no job may be skipped.
+            let wasLost = stateEpoch == SharePartitionState.restoredEpoch
+            effects.append(.chooseStart(wasLost ? .earliest : settings.offsetReset))
         // Writes may fail until more records are finished, and none is lent before the check.
         case .active where needsCheck && storing.isFailing && unwrittenReplies.isEmpty:
             effects.append(.read)
@@ -94,7 +99,7 @@ extension SharePartition {
             (phase, storedStart) = (.active, stored.startOffset)
         case .failure(let error):
             let refusal = error.endingSharePartition
-            storing.finish(failed: refusal == nil, at: now)
+            storing.finish(failed: refusal == nil, with: error, at: now)
             guard let refusal else { return }
             unload(refusal)
             phase = .refused(refusal, until: now.adding(milliseconds: Self.refusalMilliseconds))
@@ -135,7 +140,7 @@ extension SharePartition {
             storing.finish(failed: false, at: now)
             return unload(refusal)
         }
-        storing.finish(failed: error != nil, at: now)
+        storing.finish(failed: error != nil, with: error, at: now)
         window.update {
             if $0.storage == .writing { $0.storage = error == nil ? .stored : .unwritten }
         }
@@ -149,8 +154,16 @@ extension SharePartition {
 
     private mutating func startLetters() {
         guard window.runs.contains(where: { $0.state == .archiving }) else { return }
+        let limit = settings.deliveryLimit
         guard settings.deadLetterTopic != nil else {
-            return window.update { if $0.state == .archiving { $0.settle(.archived) } }
+            var dropped = tally.dropped
+            window.update { run in
+                guard run.state == .archiving else { return }
+                dropped.add(Int(clamping: run.count), run.likelyFailure(limit: limit))
+                run.settle(.archived)
+            }
+            tally.dropped = dropped
+            return
         }
         var (letters, room) = ([Undeliverable](), Self.letterLimit)
         for run in window.runs where run.state == .archiving && run.storage == .stored && room > 0 {
@@ -160,7 +173,7 @@ extension SharePartition {
                 Undeliverable(
                     first: Offset(run.first), last: Offset(run.first + count - 1),
                     deliveryCount: run.deliveryCount,
-                    wasRejected: run.wasRejected || run.deliveryCount < settings.deliveryLimit))
+                    failure: run.likelyFailure(limit: limit)))
         }
         if letters.isEmpty { return }
         lettering.isRunning = true
@@ -170,8 +183,9 @@ extension SharePartition {
     /// - Parameters:
     ///   - letters: those of the effect.
     ///   - count: how many of their records, from the first on, have a committed letter. The others are retried.
+    ///   - error: why there are others.
     package mutating func didWriteLetters(
-        _ letters: [Undeliverable], count: Int, at now: MonotonicTime
+        _ letters: [Undeliverable], count: Int, error: Refusal? = nil, at now: MonotonicTime
     ) {
         var (spans, rest) = ([ShareWindow.Span<Void>](), Int64(count))
         for letter in letters {
@@ -184,10 +198,17 @@ extension SharePartition {
             }
             rest -= size
         }
-        lettering.finish(failed: rest < 0, at: now)
+        lettering.finish(failed: rest < 0, with: error, at: now)
         // Retries write no state, so only a read would show that the group has been deleted.
         if rest < 0 { needsCheck = phase == .active }
         window.update(spans) { run, _ in if run.state == .archiving { run.settle(.archived) } }
+    }
+}
+
+extension ShareWindow.Run {
+    /// The failure is not stored, so the next leader goes by the delivery count.
+    fileprivate func likelyFailure(limit: Int16) -> DeliveryFailure {
+        failure ?? (deliveryCount < limit ? .rejected : .deliveryLimit)
     }
 }
 

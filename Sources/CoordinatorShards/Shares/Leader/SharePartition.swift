@@ -2,7 +2,7 @@ package import ApusMetadata
 package import ApusPrimitives
 package import ApusWireProtocol
 
-/// One share group's view of one partition, at that partition's leader in one leader epoch. Performs no I/O.
+/// One share group's view of one partition, while one broker leads that partition. Performs no I/O.
 ///
 /// States: *unloaded*; *loading*; *choosing* its first start offset; *active*; *refused* by the share coordinator.
 /// Inputs: the mutating methods. Effects: `Effect`, which the driver collects with `takeEffects` after each input.
@@ -36,13 +36,13 @@ package struct SharePartition: Sendable {
         package let first: Offset
         package let last: Offset
         package let deliveryCount: Int16
-        /// Otherwise they have reached the delivery limit.
-        package let wasRejected: Bool
+        package let failure: DeliveryFailure
     }
 
     /// Records, counted for metrics.
     package struct Tally: Equatable, Sendable {
         package var accepted = 0, released = 0, rejected = 0, renewed = 0, expired = 0
+        package var dropped = DroppedRecords()
 
         package init() {}
     }
@@ -58,6 +58,8 @@ package struct SharePartition: Sendable {
         private(set) var notBefore: MonotonicTime?
         private var backoff: Backoff
         private(set) var isFailing = false
+        /// Why the last attempt failed, if that is known.
+        private(set) var error: Refusal?
 
         init(delays: ClosedRange<Int64>) { backoff = Backoff(delays) }
 
@@ -66,8 +68,9 @@ package struct SharePartition: Sendable {
             return !isRunning && notBefore == nil
         }
 
-        mutating func finish(failed: Bool, at now: MonotonicTime) {
+        mutating func finish(failed: Bool, with error: Refusal? = nil, at now: MonotonicTime) {
             (isRunning, isFailing) = (false, failed)
+            self.error = failed ? error : nil
             if failed {
                 notBefore = now.adding(milliseconds: backoff.next())
             } else {
@@ -78,7 +81,7 @@ package struct SharePartition: Sendable {
 
     package var settings: ShareGroupSettings
     package var tally = Tally()
-    let leaderEpoch: LeaderEpoch
+    package private(set) var leaderEpoch: LeaderEpoch
     var phase = Phase.unloaded
     var window = ShareWindow(start: .zero)
     /// The log's start, as far as it is known.
@@ -117,6 +120,22 @@ package struct SharePartition: Sendable {
         return Offset(offset)
     }
 
+    /// The offsets that a fetch may acquire, ascending.
+    package var availableOffsets: [Range<Int64>] { window.availableOffsets }
+
+    /// Whether `prepareFetch` has something to do.
+    package var needsLoading: Bool {
+        switch phase {
+        case .unloaded, .refused: true
+        case .loading, .choosing, .active: false
+        }
+    }
+
+    /// Why dead letters that are due cannot be written, and why the state cannot be read or stored.
+    package var stall: (letters: Refusal?, state: Refusal?) {
+        (lettering.error != nil && archivingCount > 0 ? lettering.error : nil, storing.error)
+    }
+
     /// Whether nothing would be lost if the share partition were unloaded.
     package var isIdle: Bool {
         if storing.isRunning || lettering.isRunning { return false }
@@ -128,6 +147,12 @@ package struct SharePartition: Sendable {
     /// The records that wait for their dead letters.
     package var archivingCount: Int {
         Int(Int32(clamping: window.runs.reduce(0) { $0 + ($1.state == .archiving ? $1.count : 0) }))
+    }
+
+    /// The same broker leads in the next epoch too, as when a follower is removed. Locks stay.
+    package mutating func continueLeading(in epoch: LeaderEpoch) {
+        leaderEpoch = epoch
+        effects.append(.wake)
     }
 
     // MARK: Members
@@ -153,8 +178,10 @@ package struct SharePartition: Sendable {
     ) -> ShareLoan {
         guard let offset = nextOffset else { return ShareLoan() }
         defer { announcedOffset = nextOffset }
+        let end = Offset(window.end)
+        let allowed = storing.isFailing ? Array(batches.prefix { $0.first < end }) : batches
         return window.lend(
-            from: offset.rawValue, in: batches, demand, until: lockDeadline(now), settings)
+            from: offset.rawValue, in: allowed, demand, until: lockDeadline(now), settings)
     }
 
     /// Applies all of the acknowledgements, or throws and applies none. Unless it throws, `reply` is in a later
@@ -164,7 +191,7 @@ package struct SharePartition: Sendable {
         reply: @escaping Reply
     ) throws(Refusal) {
         guard phase == .active else { throw Self.notLoaded }
-        let floor = max(window.start, logStart)
+        let floor = window.start
         let spans = acknowledgements.spans.filter { $0.last >= floor }.map {
             ShareWindow.Span(first: max($0.first, floor), last: $0.last, change: $0.change)
         }
@@ -181,8 +208,7 @@ package struct SharePartition: Sendable {
                 run.release(settings)
                 tally.released += Int(run.count)
             case .reject:
-                run.giveUp(settings)
-                run.wasRejected = run.state == .archiving
+                run.giveUp(.rejected)
                 tally.rejected += Int(run.count)
             case .renew:
                 run.lock?.deadline = deadline
@@ -241,13 +267,23 @@ package struct SharePartition: Sendable {
         tally.expired += count
     }
 
-    /// Finishes the records below `offset`, except that dead letters which are due are still written.
+    /// Ends the records below `offset`, which cannot be delivered any more:
+    ///
+    /// - One that was never delivered is dropped.
+    /// - One that waits for another attempt has failed.
+    /// - One that is acquired stays with its member, and fails unless that accepts it.
     package mutating func logStarts(at offset: Offset) {
-        guard phase == .active, offset.rawValue > max(window.start, logStart) else { return }
-        logStart = offset.rawValue
+        guard phase == .active else { return }
+        logStart = max(logStart, offset.rawValue)
+        guard logStart > window.start else { return }
+        var unread = 0
         window.update([.init(first: window.start, last: logStart - 1, change: ())]) { run, _ in
-            if run.state == .available || run.state == .acquired { run.settle(.archived) }
+            guard run.state == .available else { return }
+            if run.deliveryCount > 0 { return run.giveUp(.deleted) }
+            run.settle(.archived)
+            unread &+= Int(clamping: run.count)
         }
+        tally.dropped.add(unread, .deleted)
     }
 
     private func lockDeadline(_ now: MonotonicTime) -> MonotonicTime {
@@ -257,10 +293,16 @@ package struct SharePartition: Sendable {
 
 extension ShareWindow.Run {
     fileprivate mutating func release(_ settings: ShareGroupSettings) {
-        if deliveryCount >= settings.deliveryLimit { giveUp(settings) } else { settle(.available) }
+        if deliveryCount >= settings.deliveryLimit {
+            giveUp(.deliveryLimit)
+        } else {
+            settle(.available)
+        }
     }
 
-    fileprivate mutating func giveUp(_ settings: ShareGroupSettings) {
-        settle(settings.deadLetterTopic == nil ? .archived : .archiving)
+    /// If the group has no dead-letter topic, `takeEffects` archives them before anything is stored.
+    fileprivate mutating func giveUp(_ failure: DeliveryFailure) {
+        settle(.archiving)
+        self.failure = failure
     }
 }

@@ -30,6 +30,8 @@ package struct ShareDemand: Sendable {
     package let isExact: Bool
     /// Unless the limit is exact, a range of this many records ends at the next batch boundary.
     package let batchSize: Int
+    /// Whether the response has records of another partition. Those that are lent alone must then wait.
+    package var hasOtherRecords = false
 
     package init(member: ExactString, maximumRecords: Int, isExact: Bool, batchSize: Int) {
         self.member = member
@@ -42,9 +44,11 @@ package struct ShareDemand: Sendable {
 /// The records that a member has acquired in one step.
 package struct ShareLoan: Sendable {
     package var ranges: [DeliveryRange] = []
-    /// The positions of the batches to send, among those that were offered.
-    package var batches = 0..<0
+    /// The positions of the batches to send, among those that were offered. Each range is one piece of the log.
+    package var batches: [Range<Int>] = []
     package var recordCount = 0
+    /// The records have failed so often that the response must have no others.
+    package var isAlone = false
 }
 
 extension ShareWindow {
@@ -57,6 +61,11 @@ extension ShareWindow {
         let room =
             Int64(settings.maximumLocks) + (run.deliveryCount > 0 ? Self.longestOvershoot : 0)
         return run.first - start < room ? run.first : nil
+    }
+
+    /// The offsets that are not lent or finished, ascending. The last range has no end.
+    var availableOffsets: [Range<Int64>] {
+        runs.filter { $0.state == .available }.map { $0.first..<$0.last + 1 } + [end..<Int64.max]
     }
 
     /// Lends records of `batches`, and archives the offsets on the way that have none to deliver.
@@ -98,6 +107,8 @@ private struct LendingPlan {
     private var runIndex = 0
     /// The last offset of a narrowed loan.
     private var narrowedLast: Int64?
+    /// Whether a batch that is not to be sent has followed the last one that is.
+    private var hasSkipped = true
 
     private(set) var spans: [ShareWindow.Span<DeliveryState>] = []
     private(set) var loan = ShareLoan()
@@ -120,7 +131,8 @@ private struct LendingPlan {
         if first > offset { archive(through: first - 1) }
         guard batch.content == .records else {
             archive(through: last)
-            return batch.content == .nothing || loan.ranges.isEmpty
+            if batch.content == .aborted { hasSkipped = true }
+            return true
         }
         if loan.recordCount >= demand.maximumRecords { return false }
         let countBefore = loan.recordCount
@@ -134,9 +146,11 @@ private struct LendingPlan {
                 offset = min(run.last, last) + 1
             }
         }
-        // The batches leave as one piece of a file, so one without acquired records ends the loan.
-        if loan.recordCount == countBefore { return goesOn && loan.ranges.isEmpty }
-        loan.batches = (countBefore == 0 ? position : loan.batches.lowerBound)..<position + 1
+        if loan.recordCount > countBefore {
+            let first = hasSkipped ? position : loan.batches.removeLast().lowerBound
+            loan.batches.append(first..<position + 1)
+        }
+        hasSkipped = loan.recordCount == countBefore
         return goesOn
     }
 
@@ -156,8 +170,8 @@ private struct LendingPlan {
         var count = min(wanted, room + (isNew && demand.isExact ? 0 : ShareWindow.longestOvershoot))
         if demand.isExact { count = min(count, Int64(demand.maximumRecords - loan.recordCount)) }
         if narrowedLast == nil, let size = narrowedSize(of: run) {
-            if !loan.ranges.isEmpty { return false }
-            narrowedLast = offset + size - 1
+            if demand.hasOtherRecords || !loan.ranges.isEmpty { return false }
+            (narrowedLast, loan.isAlone) = (offset + size - 1, true)
         }
         if let narrowedLast { count = min(count, narrowedLast - offset + 1) }
         if count <= 0 { return false }

@@ -15,19 +15,19 @@ struct ShareWindow: Sendable {
         /// Set only while the records are acquired.
         var lock: Lock?
         /// Why the records are archiving. It is not stored.
-        var wasRejected = false
+        var failure: DeliveryFailure?
 
         var count: Int64 { last - first + 1 }
 
         /// Ends the loan, if there is one, with a state that has to be stored.
         mutating func settle(_ next: DeliveryState) {
-            (state, storage, lock, wasRejected) = (next, .unwritten, nil, false)
+            (state, storage, lock, failure) = (next, .unwritten, nil, nil)
         }
 
         fileprivate func isLike(_ other: Run) -> Bool {
             state == other.state && deliveryCount == other.deliveryCount
                 && storage == other.storage && lock == other.lock
-                && wasRejected == other.wasRejected
+                && failure == other.failure
         }
     }
 
