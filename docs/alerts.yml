@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: name this file under `rule_files`. They expect one job for each cluster,
-# with all its brokers and controllers. Fit the limit of the lag to your traffic.
+# with all its brokers and controllers. Fit the limits of the lags to your traffic.
 groups:
   - name: apus
     rules:
@@ -88,6 +88,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumergroup }} is far behind on {{ $labels.topic }}. See apus group describe."
+
+      - alert: ApusShareGroupLag
+        expr: >-
+          sum by (job, sharegroup, topic) (
+            max by (job, topic, partition) (kafka_topic_partition_current_offset)
+            - on (job, topic, partition) group_right
+            max by (job, sharegroup, topic, partition) (kafka_sharegroup_start_offset + kafka_sharegroup_finished_records)
+          ) > 100000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Many jobs of {{ $labels.topic }} wait for {{ $labels.sharegroup }}. See apus group describe."
+
+      - alert: ApusShareGroupStalled
+        expr: kafka_server_share_stalled_partitions > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A share group cannot write its dead letters or its state on {{ $labels.instance }}. apus cluster says which, and why."
+
+      - alert: ApusShareGroupDropsRecords
+        expr: sum by (job, sharegroup, reason) (increase(kafka_server_share_dropped_records_total{reason!="rejected"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.sharegroup }} has dropped jobs ({{ $labels.reason }}). Give it a dead-letter topic, or more retention."
 
       - alert: ApusTransactionHangs
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0

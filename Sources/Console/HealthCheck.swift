@@ -31,6 +31,9 @@ final class HealthCheck: Sendable {
             for broker in metadata.brokers.map({ BrokerID($0.nodeId) }) {
                 askForDirectories(of: broker)
                 askForClock(of: broker)
+                ask(GroupTrouble.request, version: 5, of: broker) { response, facts in
+                    facts.groupTroubles += response.map { GroupTrouble.all(in: $0) } ?? []
+                }
             }
             askCoordinators(metadata)
             finishOne()

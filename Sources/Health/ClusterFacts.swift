@@ -46,6 +46,8 @@ package struct ClusterFacts: Sendable {
     /// Brokers whose log directories the user may not describe.
     package var uncheckedBrokers: [BrokerID] = []
     package var directories: [Directory] = []
+    /// From all brokers, so a group may have several.
+    package var groupTroubles: [GroupTrouble] = []
     /// Partitions of the group and transaction coordinators that their leaders have not loaded.
     package var unloaded: [(broker: BrokerID, partition: TopicPartition)] = []
     /// How far each broker's clock is ahead of the asker's, in milliseconds.
@@ -73,6 +75,7 @@ package struct ClusterFacts: Sendable {
         found += clockFindings
         found += offline.findings("no leader", "without a leader")
         found += underReplicated.findings("under-replicated", "under-replicated")
+        found += GroupTrouble.merged(groupTroubles).map(\.finding)
         return found.filter { $0.severity == .problem } + found.filter { $0.severity == .warning }
     }
 }

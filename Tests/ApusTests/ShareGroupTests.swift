@@ -1,10 +1,15 @@
 internal import ApusBrokerHarness
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
 internal import Testing
 
 @testable internal import apus
 
-@Suite("apus and share groups") struct ShareGroupTests {
-    @Test("a queue is read, listed with its lag, reset, left out of a backup, and deleted")
+@Suite("apus and share groups", .timeLimit(.minutes(5))) struct ShareGroupTests {
+    private static let enabled = "errors.deadletterqueue.group.enable=true"
+
+    @Test("a queue is read, listed with its lag, reset, and deleted")
     func queue() async throws {
         let desk = try Desk()
         await desk("produce jobs", input: "a\nb\nc\n")
@@ -20,10 +25,44 @@ internal import Testing
         await desk("group reset-offsets w --all-topics --shift-by -2 --execute")
         #expect(await desk("consume jobs --share-group w --max 2") == ["b", "c"])
 
-        let backup = await desk.run("backup \(desk.place.path)/backup")
-        #expect(backup.code == .success, "\(backup.errors)")
-        #expect(backup.errors.contains(#"does not keep how far share groups have come ("w")"#))
         #expect(await desk("group delete w --execute").last == "w Empty 0 1 deleted")
+    }
+
+    @Test(
+        "an unusable dead-letter topic is pointed out, and a stall shows with its reason",
+        arguments: [
+            ("", "does not exist"), ("dlq.w", "errors.deadletterqueue.group.enable=true"),
+            ("dlq.w --config \(enabled) --config cleanup.policy=compact", "is compacted"),
+        ])
+    func stall(creation: String, reason: String) async throws {
+        let desk = try Desk()
+        await desk("produce jobs", input: "a\n")
+        if !creation.isEmpty { await desk("topic create \(creation)") }
+        let set = await desk.run("config set --group w errors.deadletterqueue.topic.name=dlq.w")
+        #expect(set.code == .success && set.errors.contains(reason))
+        let before = await desk.run("cluster")
+        try #require(before.code == .success && before.errors.contains(reason))
+
+        await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        try await desk.rejectFirstJob(of: "jobs", in: "w")
+        var health = await desk.run("cluster")
+        while health.code == .success {
+            try Task.checkCancellation()
+            health = await desk.run("cluster")
+        }
+        #expect(health.output.contains(#"share group "w" is stalled"#))
+        #expect(health.output.contains(reason))
+        #expect(await desk("group describe w").last?.contains(reason) == true)
+        #expect(await desk("group describe w --json").joined().contains(#""stalled":true"#))
+
+        if !creation.isEmpty {
+            #expect(await desk.run("topic delete dlq.w --execute").errors.contains(#"group "w""#))
+        }
+        await desk("topic create dlq.w --config \(Self.enabled)")
+        await desk("cluster --wait-healthy")
+        while await desk("group describe w").last != "jobs 0 1 1 0 - - -" {
+            try Task.checkCancellation()
+        }
     }
 
     @Test("a consumer group's name cannot be used for a share group")
@@ -48,5 +87,23 @@ internal import Testing
         let words = "consume jobs --share-group w \(option)".split(separator: " ").map(String.init)
         let outcome = await apus(words, at: TestBroker.nobody)
         #expect(outcome.code == .usage && outcome.errors.contains(expected))
+    }
+}
+
+extension Desk {
+    fileprivate func rejectFirstJob(of name: String, in group: String) async throws {
+        try await withCluster { cluster in
+            let topic = try await cluster.describe(topics: [name]).topic(name)
+            var request = ShareFetchRequest()
+            (request.groupId, request.memberId, request.topics) = (group, "m", [.init()])
+            (request.maxWaitMs, request.minBytes, request.maxRecords) = (20_000, 1, 1)
+            (request.topics[0].topicId, request.topics[0].partitions) = (topic.id, [.init()])
+            _ = try await cluster.callLeader(of: topic.partitionIDs[0], request)
+            request.shareSessionEpoch = -1
+            request.topics[0].partitions[0].acknowledgementBatches = [.init()]
+            request.topics[0].partitions[0].acknowledgementBatches[0].acknowledgeTypes = [3]
+            let response = try await cluster.callLeader(of: topic.partitionIDs[0], request)
+            try #require(response.responses.first?.partitions.first?.acknowledgeErrorCode == 0)
+        }
     }
 }

@@ -39,6 +39,20 @@ struct HealthTests {
         #expect(try findings(fixture) == ["problem|no controller|Controllers"])
     }
 
+    @Test("a share group is named once: as a problem if any broker finds it stalled")
+    func shareGroups() throws {
+        let fixture = Fixture()
+        fixture.broker.respond(with: metadata(brokers: [1, 2]))
+        var response = ListGroupsResponse()
+        response.troubles = [("a", false), ("b", false), ("b", true)].map { group, isStalled in
+            var trouble = ListGroupsResponse.Trouble()
+            (trouble.groupId, trouble.isStalled) = (group, isStalled)
+            return trouble
+        }
+        fixture.broker.respond(with: response)
+        #expect(try findings(fixture) == ["problem|stalled|Group b", "warning|may stall|Group a"])
+    }
+
     @Test("a broker that does not respond is a problem, and one that may not be checked a warning")
     func brokers() throws {
         let fixture = Fixture()
@@ -68,7 +82,7 @@ struct HealthTests {
         let sentence = reply["findings"]?.elements?.first?["sentence"]?.text
         #expect(sentence?.hasPrefix("/a\"\\\n of broker 1 is offline") == true)
         #expect(
-            fixture.broker.asked.withLock { $0.map(\.user) } == Array(repeating: "ada", count: 5))
+            fixture.broker.asked.withLock { $0.map(\.user) } == Array(repeating: "ada", count: 6))
     }
 
     @Test(

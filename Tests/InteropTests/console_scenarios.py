@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from cases.security import allow
+from clients import share
 from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AclOperation, ResourceType
 from harness import require
@@ -164,6 +165,33 @@ def share_groups_show_members_and_lag_and_move(stage, page):
     page.type("g")
     page.sees("billing\tEmpty\torders\t30", "workers share\tEmpty\tpayments\t2")
     stage.look("share-groups")
+    # The response ends with the last partition's offset, epoch, lag and error, and eight more bytes.
+    page.value(
+        """{
+          const real = fetch;
+          window.fetch = async (url, options) => {
+            const response = await real(url, options);
+            if (!String(url).includes('DescribeShareGroupOffsets')) return response;
+            const bytes = new Uint8Array(await response.arrayBuffer());
+            const coordinatorNotAvailable = 15;
+            bytes.fill(255, -30, -10)[bytes.length - 9] = coordinatorNotAvailable;
+            return new Response(bytes, response);
+          };
+        }"""
+    )
+    page.sees("workers share\tEmpty\tpayments\t–")
+    page.value("location.hash = '#group?name=workers'")
+    page.sees("not known")
+
+
+def an_unusable_dead_letter_topic_is_shown(stage, page):
+    stage.commit("billing", 10)
+    address = stage.client["bootstrap.servers"]
+    share.configure(address, "billing", {"errors.deadletterqueue.topic.name": "dlq.typo"})
+    page.type("b")
+    page.sees("may stall\tGroup billing", "the dead-letter topic dlq.typo does not exist")
+    page.type("g")
+    page.sees("may stall")
 
 
 def controllers_and_reassignments_are_shown(stage, page):

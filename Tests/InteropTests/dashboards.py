@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from cases.metrics import LISTENS, METRICS
-from clients import kcat
+from clients import kcat, share
 from clients.admin import confluent_admin, require_error, settle
 from cluster import free_ports
 from confluent_kafka import KafkaError
@@ -180,6 +180,9 @@ def main() -> int:
         try:
             reading = ["-X", "auto.offset.reset=earliest", "-c", "100", "-G", "billing", TOPIC]
             kcat.run(cluster.bootstrap, *reading)
+            share.configure(cluster.bootstrap.split(",")[0], "workers", {})
+            with share.share_consumer(cluster.bootstrap, "workers", TOPIC) as worker:
+                require("a job for the share group", True, lambda: bool(worker.poll(0.1)))
             with prometheus.scraping(cluster):
                 feeding.finish()
                 empty = count_empty_queries(prometheus)

@@ -58,10 +58,11 @@ package struct Admin: Sendable {
 extension Admin {
     /// Asks every broker for its part of a list, and tells which could not be asked.
     func askBrokers<Element: Sendable>(
+        by limit: MonotonicTime? = nil,
         _ ask:
             @escaping @Sendable (BrokerShare<BrokerID>) async throws -> Outcome<[Element]>
     ) async throws -> (elements: [Element], failures: [ClientError]) {
-        let deadline = deadline
+        let deadline = limit ?? self.deadline
         let brokers = try await cluster.describe(topics: [], by: deadline).brokers.map(\.id)
         let answers: [BrokerID: Outcome<[Element]>] = try await cluster.scatter(
             brokers, by: deadline,

@@ -1,7 +1,20 @@
 // The list of groups, and one group.
 
+/** What the last health check found about a group. @param {Group} group */
+const troubleOf = ({ name }) => lastFindings.find(finding => finding.subject === `Group ${name}`);
+
 /** @param {Group} group */
-const groupState = ({ state }) => badge(state, { Stable: 'good', Empty: 'note' }[state] ?? 'warn');
+function groupState(group) {
+  const trouble = troubleOf(group);
+  return [
+    badge(group.state, { Stable: 'good', Empty: 'note' }[group.state] ?? 'warn'),
+    trouble && [' ', badge(trouble.label, trouble.severity === 'problem' ? 'bad' : 'warn')],
+  ];
+}
+
+/** @param {Group} group @param {Progress} p */
+const whyNoOffset = (group, p) =>
+  p.isUnknown ? 'not known' : isShare(group) ? 'not started' : 'no commit';
 
 /** Such as "orders: 0, 2; payments: 1". @param {Partition[]} partitions */
 const partitionList = partitions =>
@@ -58,13 +71,14 @@ function groupView(view, { name }) {
         Protocol: group.type,
         Coordinator: group.coordinator,
       }),
+      troubleOf(group) && note(troubleOf(group).sentence),
       table(
         progress,
         {
           Partition: idOf,
           'Waits at.number': p =>
             p.offset === undefined
-              ? badge(isShare(group) ? 'not started' : 'no commit', 'warn')
+              ? badge(whyNoOffset(group, p), 'warn')
               : messageLink(p, p.offset),
           'End.number': p => p.end ?? '–',
           'Lag.number': p => count(p.lag),

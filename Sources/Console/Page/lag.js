@@ -34,11 +34,18 @@ async function addMembers(groups, coordinator) {
  */
 const expand = topics => topics.flatMap(t => t.partitions.map(index => ({ topic: t.name, index })));
 
-/** The partitions with a committed offset or a member. @param {Group} group */
+/**
+ * The partitions with a committed offset or a member. Those whose offset cannot be read now are among
+ * them, so that the group's lag is unknown and not too low.
+ * @param {Group} group
+ */
 function progressOf(group) {
   /** @type {Map<string, Progress>} */
   const byID = new Map();
-  for (const p of flatten(group.topics)) if (p.offset >= 0) byID.set(idOf(p), p);
+  for (const p of flatten(group.topics)) {
+    if (p.error) byID.set(idOf(p), { topic: p.topic, index: p.index, isUnknown: true });
+    else if (p.offset >= 0) byID.set(idOf(p), p);
+  }
   for (const member of group.members ?? []) {
     for (const p of member.assigned) {
       const known = byID.get(idOf(p));
@@ -81,7 +88,7 @@ async function loadGroups({ name, topic }) {
     group.progress = group.progress.map(p => ({ ...byID.get(idOf(p)), ...p }));
     // Without a committed offset, every message waits. A share group's settings decide that.
     for (const p of group.progress) {
-      const from = isShare(group) ? p.offset : p.offset ?? p.start;
+      const from = isShare(group) || p.isUnknown ? p.offset : p.offset ?? p.start;
       p.lag = p.unfinished >= 0 ? p.unfinished : distance(from, p.end);
     }
     const lags = group.progress.filter(p => !deleted.has(p.topic)).map(p => p.lag);

@@ -27,8 +27,12 @@ async function watchHealth() {
   }
 }
 
+/** @type {Finding[]} */
+let lastFindings = [];
+
 /** @param {Finding[]} findings */
 function showHealth(findings) {
+  lastFindings = findings;
   const [first, ...others] = findings.filter(finding => finding.severity === 'problem');
   redraw(
     find('#health'),

@@ -51,6 +51,8 @@ interface Progress extends Partition {
   offset?: bigint;
   lag?: bigint;
   member?: Member;
+  /** The coordinator could not tell the offset. */
+  isUnknown?: boolean;
   /** How many members read it. */
   readers?: number;
   /** The lag of a share group as its coordinator counts it; negative if it is not known. */

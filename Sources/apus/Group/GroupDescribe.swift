@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusHealth
 internal import ApusPrimitives
 
 /// `apus group describe`: who reads what, and how far behind.
@@ -9,7 +10,7 @@ struct GroupDescribe: ClusterCommand {
         Shows members, assignments, committed offsets, end offsets and lag. In a
         partition that is assigned and has no committed offset, every record is lag.
         A share group's offset is its first unfinished record, and its lag is the
-        number of unfinished records.
+        number of unfinished records. If it is stalled, the last line says why.
 
           $ apus group describe billing
 
@@ -74,15 +75,21 @@ struct GroupDescribe: ClusterCommand {
         let stable = session.offsets(
             try await session.admin.offsets(of: ends.keys.sorted(), at: .latestStable).ofExisting,
             &code)
+        let hasShareGroup = found.contains { $0.group.kind == .share }
+        let troubles = hasShareGroup ? await session.admin.groupTroubles() : []
         for (number, (group, committed)) in found.enumerated() {
+            let trouble = troubles.first {
+                group.kind == .share && $0.group.exact == group.id.exact
+            }
             let progress = GroupProgress(
                 group, committed: committed, starts: starts, ends: ends, gone: gone)
             if session.usesJSON {
-                writeJSON(progress, stable, session.output)
+                writeJSON(progress, stable, trouble, session.output)
             } else {
                 if number > 0 { session.output.write("\n") }
                 write(progress, session.output)
                 writeHeld(progress, stable, session.output)
+                if let trouble { session.output.write(trouble.sentence.printable + "\n") }
             }
         }
         return code
@@ -140,7 +147,8 @@ struct GroupDescribe: ClusterCommand {
     // MARK: JSON
 
     private func writeJSON(
-        _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ output: Output
+        _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ trouble: GroupTrouble?,
+        _ output: Output
     ) {
         let group = progress.group
         var object = JSONObject(output)
@@ -151,6 +159,10 @@ struct GroupDescribe: ClusterCommand {
         object.add("epoch", group.epoch.map { Int64($0) })
         object.add("coordinator", Int64(group.coordinator.rawValue))
         object.add("lag", progress.lag)
+        if group.kind == .share {
+            object.add("stalled", trouble?.isStalled ?? false)
+            object.add("trouble", trouble?.reason)
+        }
         object.add("members", each: group.members) { member in
             var entry = JSONObject(output)
             entry.add("member", member.id)

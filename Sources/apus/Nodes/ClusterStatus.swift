@@ -9,9 +9,9 @@ struct ClusterStatus: ClusterCommand {
 
         Shows the brokers, their bytes on disk, and what is wrong. A cluster is healthy
         if its controllers have a leader and follow it, every broker is active and
-        responds, no log directory is offline, and all replicas are in sync. Otherwise
-        the exit code is 1. A disk that is over 90% full is a warning. Only what this
-        user may see is checked.
+        responds, no log directory is offline, all replicas are in sync, and no share
+        group is stalled. Otherwise the exit code is 1. A disk that is over 90% full is
+        a warning. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds
@@ -114,6 +114,7 @@ private struct ClusterHealth {
         facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
         if facts.unreachable.isEmpty {
             facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
+            facts.groupTroubles = await session.admin.groupTroubles()
         }
         facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
         facts.clocks = try await session.admin.clocks().map { ($0.broker, $0.milliseconds) }

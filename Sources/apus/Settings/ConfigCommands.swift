@@ -126,6 +126,7 @@ struct ConfigSet: ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode {
         try await session.admin.alter(owner, values.map { .set(name: $0.name, value: $0.value) })
         for (name, value) in values { session.writeChange(of: owner, name, value) }
+        await session.warnOfDeadLetters(afterChanging: values.map(\.name), of: owner)
         return .success
     }
 }
@@ -155,6 +156,7 @@ struct ConfigUnset: ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode {
         try await session.admin.alter(owner, names.map { .reset(name: $0) })
         for name in names { session.writeChange(of: owner, name, nil) }
+        await session.warnOfDeadLetters(afterChanging: names, of: owner)
         return .success
     }
 }

@@ -46,6 +46,7 @@ struct TopicDelete: ClusterCommand {
                 code = code.combined(with: session.say(error))
             }
         }
+        if !isDryRun { await session.warnOfDeadLetters(to: topics) }
         return code
     }
 
