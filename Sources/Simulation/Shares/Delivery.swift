@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// One leader epoch of a partition, in one process of its leader.
+/// The time for which one process leads a partition without a break, named by its first leader epoch.
 struct LeaderTerm: Equatable {
     let node: Int
     let run: UInt64

@@ -4,7 +4,7 @@ internal import ApusWireProtocol
 /// What the members of a share group were given of one partition, and what they said of it.
 ///
 /// It requires, as things happen:
-/// - In one leader epoch a record has one holder at a time, and no delivery count twice.
+/// - In one `LeaderTerm` a record has one holder at a time, and no delivery count twice.
 /// - No delivery count exceeds the limit, or falls to one whose release was confirmed.
 /// - A record whose acceptance or rejection was confirmed is not delivered again.
 /// - The acknowledgements of a member that holds the records are not refused.

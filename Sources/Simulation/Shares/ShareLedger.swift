@@ -14,8 +14,8 @@ final class ShareLedger {
     private let nodes: [SimulatedNode]
     private let judge: Judge
     private let clock: any Clock
-    /// By partition, the last term that was seen and since when.
-    private var terms: [(term: LeaderTerm?, since: MonotonicTime)]
+    /// By partition, the last term that was seen, since when, and its latest epoch.
+    private var terms: [(term: LeaderTerm?, since: MonotonicTime, epoch: LeaderEpoch)]
 
     /// Milliseconds after which a node that is not paused has acted on its metadata, and on a connection's end.
     static let settling: Int64 = 1500
@@ -28,7 +28,7 @@ final class ShareLedger {
             ShareHistory(partition: $0, rules: rules, judge: scene.judge, clock: scene.agenda.clock)
         }
         stored = histories.map { StoredShareState(of: $0) }
-        terms = histories.map { _ in (nil, scene.agenda.now) }
+        terms = histories.map { _ in (nil, scene.agenda.now, .none) }
     }
 
     /// The term of a node, if it leads the partition by the newest metadata and knows it.
@@ -40,9 +40,16 @@ final class ShareLedger {
             newest.leader.rawValue == node.id,
             node.image?.partition(name)?.leaderEpoch == newest.leaderEpoch
         else { return nil }
-        let term = LeaderTerm(node: node.id, run: node.runs, epoch: newest.leaderEpoch)
+        var term = LeaderTerm(node: node.id, run: node.runs, epoch: newest.leaderEpoch)
         let now = clock.monotonic()
-        if terms[index].term != term { terms[index] = (term, now) }
+        if let last = terms[index].term, (last.node, last.run) == (term.node, term.run),
+            term.epoch.rawValue - terms[index].epoch.rawValue <= 1
+        {
+            term = last
+        }
+        terms[index] = (
+            term, terms[index].term == term ? terms[index].since : now, newest.leaderEpoch
+        )
         let before = now.adding(milliseconds: -Self.settling)
         return (term, terms[index].since <= before && !node.hasPaused(since: before))
     }

@@ -6,8 +6,6 @@ struct ShareRules: Sendable {
     static let topic = "topic"
     static let stateTopic = "__share_group_state"
     static let deadLetterTopic = "dlq.topic"
-    /// The `ConfigResource` type of a group.
-    private static let groupResource: Int8 = 32
 
     let partitions: Int
     /// In milliseconds.
@@ -50,16 +48,25 @@ struct ShareRules: Sendable {
                 ("errors.deadletterqueue.copy.record.enable", "\(copiesDeadLetters)"),
             ]
         }
+        return IncrementalAlterConfigsRequest(group: Self.group, settings)
+    }
+}
+
+extension IncrementalAlterConfigsRequest {
+    /// The `ConfigResource` type of a group.
+    private static let groupResource: Int8 = 32
+
+    /// Sets a group's settings.
+    init(group: String, _ settings: [(String, String)]) {
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = (Self.groupResource, Self.group)
+        (resource.resourceType, resource.resourceName) = (Self.groupResource, group)
         resource.configs = settings.map { name, value in
             var entry = IncrementalAlterConfigsRequest.AlterableConfig()
             (entry.name, entry.value) = (name, value)
             return entry
         }
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
-        return request
+        self.init()
+        resources = [resource]
     }
 }
 

@@ -8,7 +8,8 @@ internal import ApusWireProtocol
 /// Every fifth seed has one node instead, which acknowledges after a flush and loses power.
 ///
 /// Phases: as those of `ClusterSeed`. `ShareHistory` and `StoredShareState` check what happens meanwhile. In the end the
-/// lag is 0, and `ShareLedger` accounts for every record.
+/// lag is 0, and `ShareLedger` accounts for every record. Every second seed has `JobRounds` beside it, and every
+/// third a `FollowerMover`.
 package final class ShareSeed: NodesSeed {
     let scene: ClusterScene
     let plan: FaultPlan<ShareFault>
@@ -22,6 +23,8 @@ package final class ShareSeed: NodesSeed {
     /// nil unless the topic has transactions.
     private let transactions: TransactionWorker?
     private let churn: Churn?
+    private let mover: FollowerMover?
+    private let rounds: JobRounds?
 
     /// In milliseconds.
     static let longestPause: Int64 = 4000
@@ -40,9 +43,11 @@ package final class ShareSeed: NodesSeed {
         let isInterleaved = isInterleaved || sabotage.isRace
         var random = SeededRandom(seed: seed)
         let isAlone = seed % 5 == 0 && sabotage == .none
+        let hasRounds = seed % 2 == 0 && sabotage == .none
         let scene = try ClusterScene(
             of: isAlone ? 1 : 3, seed: random.next(),
-            overrides: Self.settings(&random) + ["log.acknowledge.after.flush=\(isAlone)"],
+            overrides: Self.settings(&random) + ["log.acknowledge.after.flush=\(isAlone)"]
+                + (hasRounds ? JobRounds.settings : []),
             sabotage: sabotage, isInterleaved: isInterleaved, trace: trace)
         let rules = ShareRules(&random, sabotage: sabotage)
         scene.trace?(.info, "\(rules)")
@@ -74,6 +79,10 @@ package final class ShareSeed: NodesSeed {
         plan = FaultPlan(
             pace: [300...1500, 1000...4000, 3000...8000][random.below(3)],
             duration: Int64(6000 + random.below(8000)), &random)
+        mover =
+            seed % 3 == 0 && !isAlone && sabotage == .none
+            ? FollowerMover(partitions: rules.partitions, in: scene, seed: random.next()) : nil
+        rounds = hasRounds ? JobRounds(in: scene, seed: random.next()) : nil
         (self.scene, self.ledger, self.random) = (scene, ledger, random)
     }
 
@@ -113,7 +122,8 @@ package final class ShareSeed: NodesSeed {
     }
 
     private var clients: [SideClient] {
-        [producer] + members + readers + (churn.map { [$0] } ?? [])
+        let optional: [SideClient?] = [churn, mover, rounds]
+        return [producer] + members + readers + optional.compactMap { $0 }
     }
 
     // MARK: Phases
@@ -138,6 +148,8 @@ package final class ShareSeed: NodesSeed {
     private func heal() throws(Violation) {
         isHealed = true
         churn?.stop()
+        mover?.stop()
+        rounds?.finish()
         for member in members { member.isSteady = true }
         try scene.heal(within: Self.healing)
         let before = producer.progress
@@ -146,6 +158,12 @@ package final class ShareSeed: NodesSeed {
         transactions?.finish()
         try scene.within(Self.healing, "the producers come to an end") {
             producer.isFinished && transactions?.end.isReached != false
+        }
+        try scene.eventually(within: Self.healing) {
+            guard let rounds, !rounds.isFinished else { return nil }
+            return
+                "the jobs of \(rounds.jobs.topic) are finished: the group is at \(rounds.startOffset) "
+                + "of \(rounds.jobs.end)"
         }
     }
 

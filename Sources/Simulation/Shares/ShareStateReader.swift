@@ -59,6 +59,8 @@ final class ShareStateReader: SideClient, @unchecked Sendable {
             var key = ByteReader(record.key ?? .empty)
             switch try ShareRecord(recordType: try key.readInt16(), key: &key, value: record.value)
             {
+            case .shareSnapshot(let key, _)? where key.groupId == JobRounds.group: break
+            case .shareUpdate(let key, _)? where key.groupId == JobRounds.group: break
             case .shareSnapshot(let key, let value?)?:
                 ledger.stored[Int(key.partition)].replay(value)
                 scene.trace?(.debug, "stored for partition \(key.partition): \(value)")
