@@ -4,12 +4,16 @@ internal import Synchronization
 
 /// Workers of a share group take the batches of one partition, each worker on its own thread and connection. The limit
 /// is a consumer group's one member that fetches the same batches one at a time, and commits after each.
+///
+/// The last rows have batches of one record, of which every tenth is released once. Their limit is the same work
+/// without retries.
 struct ShareScenario: Scenario {
     let name = "groups-share"
     let summary =
         "records accepted a second and broker CPU a record, for 1, 10 and 100 workers on one partition"
 
     private static let topic = "queue"
+    private static let singlesTopic = "singles"
     private static let batchRecords = 100
     private static let valueBytes = 100
     /// The window has room for a batch for each of 100 workers.
@@ -33,7 +37,8 @@ struct ShareScenario: Scenario {
             )
             .members[0]
             let batches = bench.scaled(20_000)
-            let batchBytes = try Self.load(batches, by: member.client)
+            let batchBytes = try Self.load(
+                batches, of: Self.batchRecords, into: Self.topic, by: member.client)
             let records = batches * Self.batchRecords
 
             func best(
@@ -75,18 +80,38 @@ struct ShareScenario: Scenario {
             var all = figures(
                 "a consumer that fetches and commits 1 MiB at a time",
                 try consumed(fetchBytes: 1 << 20), beside: nil)
-            for count in [1, 10, 100] {
-                let pass = try best { (round) throws(BenchmarkFailed) in
+            func worked(_ records: Int, of topic: String, by count: Int, retries: Bool = false)
+                throws(BenchmarkFailed) -> Pass
+            {
+                try best { (round) throws(BenchmarkFailed) in
                     let workers = try ShareWorker.join(
-                        count, group: "share-\(count)-\(round)", topic: Self.topic,
+                        count, group: "share-\(topic)-\(count)-\(retries)-\(round)", topic: topic,
                         by: member.client)
                     return { () throws(BenchmarkFailed) in
-                        try Self.accept(records, by: workers, port: broker.port)
+                        try Self.accept(records, by: workers, retries: retries, port: broker.port)
                     }
                 }
+            }
+            func named(_ count: Int) -> String { "\(count) \(count == 1 ? "worker" : "workers")" }
+
+            for count in [1, 10, 100] {
                 all += figures(
-                    "\(count) \(count == 1 ? "worker" : "workers"), batches of 100", pass,
+                    "\(named(count)), batches of 100",
+                    try worked(records, of: Self.topic, by: count),
                     beside: limit)
+            }
+            let singles = bench.scaled(200_000)
+            try member.client.createTopic(Self.singlesTopic, partitions: 1)
+            _ = try Self.load(singles, of: 1, into: Self.singlesTopic, by: member.client)
+            for count in [1, 10] {
+                let plain = try worked(singles, of: Self.singlesTopic, by: count)
+                let retried = try worked(singles, of: Self.singlesTopic, by: count, retries: true)
+                all.append(
+                    Figure(
+                        what: "\(named(count)), batches of 1, 10 % retries", unit: "records/s",
+                        ours: Double(singles) / retried.seconds,
+                        limit: Double(singles) / plain.seconds,
+                        budget: .ratioAtLeast(0.5)))
             }
             try broker.stop()
             return all
@@ -94,11 +119,12 @@ struct ShareScenario: Scenario {
     }
 
     /// Returns the size of a batch.
-    private static func load(_ batches: Int, by client: KafkaClient) throws(BenchmarkFailed) -> Int
-    {
+    private static func load(
+        _ batches: Int, of records: Int, into topic: String, by client: KafkaClient
+    ) throws(BenchmarkFailed) -> Int {
         var builder = RecordBatchBuilder()
         let (now, value) = (PosixClock().wall(), Bytes([UInt8](repeating: 1, count: valueBytes)))
-        for _ in 0..<batchRecords { builder.append(timestamp: now, key: nil, value: value) }
+        for _ in 0..<records { builder.append(timestamp: now, key: nil, value: value) }
         guard let batch = try? builder.build() else {
             throw BenchmarkFailed("a batch cannot be built")
         }
@@ -118,7 +144,9 @@ struct ShareScenario: Scenario {
         }
     }
 
-    private static func accept(_ records: Int, by workers: [ShareWorker], port: UInt16)
+    private static func accept(
+        _ records: Int, by workers: [ShareWorker], retries: Bool, port: UInt16
+    )
         throws(BenchmarkFailed)
     {
         let progress = Progress()
@@ -126,7 +154,8 @@ struct ShareScenario: Scenario {
         onThreads(workers.count) { number in
             do throws(BenchmarkFailed) {
                 let client = KafkaClient(socket: try BlockingSocket(port: port))
-                try workers[number].work(by: client, batch: batchRecords) { count in
+                try workers[number].work(by: client, batch: batchRecords, retries: retries) {
+                    count in
                     progress.accepted.add(count, ordering: .relaxed).newValue < records
                         && progress.failure.withLock { $0 == nil } && monotonicSeconds() < deadline
                 }

@@ -1,10 +1,12 @@
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// A member of a share group that reads partition 0 of one topic, and accepts everything with its next fetch.
+/// A member of a share group that reads partition 0 of one topic, and acknowledges everything with its next fetch.
 struct ShareWorker: Sendable {
     private static let version: Int16 = 1
     private static let groupResource: Int8 = 32
+    private static let accept: Int8 = 1
+    private static let release: Int8 = 2
 
     private let group: String
     private let id = UUID128.random(PosixRandom()).description
@@ -55,9 +57,11 @@ struct ShareWorker: Sendable {
 
     /// Fetches `batch` records at a time in a new session.
     ///
-    /// - Parameter goesOn: gets the number of records whose acceptance a response has confirmed.
+    /// - Parameters:
+    ///   - retries: whether every tenth record is released once.
+    ///   - goesOn: gets the number of records whose acceptance a response has confirmed.
     func work(
-        by client: KafkaClient, batch: Int, while goesOn: (Int) -> Bool
+        by client: KafkaClient, batch: Int, retries: Bool, while goesOn: (Int) -> Bool
     ) throws(BenchmarkFailed) {
         var topic = ShareFetchRequest.FetchTopic()
         (topic.topicId, topic.partitions) = (topicID ?? .zero, [ShareFetchRequest.FetchPartition()])
@@ -66,25 +70,32 @@ struct ShareWorker: Sendable {
         // A short wait, because the last fetch finds nothing and confirms acceptances.
         (request.maxWaitMs, request.minBytes, request.maxBytes) = (20, 1, 50 << 20)
         (request.maxRecords, request.batchSize) = (Int32(batch), Int32(batch))
+        let mostDeliveries: Int16 = retries ? 2 : 1
         var held: [ShareFetchResponse.AcquiredRecords] = []
         while true {
+            var acceptedCount = 0
             topic.partitions[0].acknowledgementBatches = held.map { range in
-                var accepted = ShareFetchRequest.AcknowledgementBatch()
-                (accepted.firstOffset, accepted.lastOffset) = (range.firstOffset, range.lastOffset)
-                accepted.acknowledgeTypes = [1]
-                return accepted
+                var acknowledged = ShareFetchRequest.AcknowledgementBatch()
+                let (first, last) = (range.firstOffset, range.lastOffset)
+                (acknowledged.firstOffset, acknowledged.lastOffset) = (first, last)
+                var types = [Self.accept]
+                if retries, range.deliveryCount == 1 {
+                    types = (first...last).map { $0 % 10 == 0 ? Self.release : Self.accept }
+                }
+                acknowledged.acknowledgeTypes = types
+                acceptedCount += Int(last - first) + 1 - types.count { $0 == Self.release }
+                return acknowledged
             }
             request.topics = [topic]
             let response = try client.call(request, version: Self.version)
             let part = response.responses.first?.partitions.first ?? .init()
             let codes = [response.errorCode, part.errorCode, part.acknowledgeErrorCode]
-            guard codes == [0, 0, 0], part.acquiredRecords.allSatisfy({ $0.deliveryCount == 1 })
+            guard codes == [0, 0, 0],
+                part.acquiredRecords.allSatisfy({ $0.deliveryCount <= mostDeliveries })
             else {
                 throw BenchmarkFailed("a share fetch: errors \(codes), \(part.acquiredRecords)")
             }
-            guard goesOn(held.reduce(0) { $0 + Int($1.lastOffset - $1.firstOffset) + 1 }) else {
-                return
-            }
+            guard goesOn(acceptedCount) else { return }
             held = part.acquiredRecords
             request.shareSessionEpoch += 1
         }
