@@ -51,8 +51,8 @@ struct BackupWriter {
         _ kind: OffsetCheckpoint, of partition: StoreSnapshot.Partition
     ) -> Offset? {
         switch kind {
-        case .recoveryPoint, .highWatermark: partition.inventory.end
-        case .logStart: partition.inventory.start
+        case .recoveryPoint, .highWatermark: partition.listing.end
+        case .logStart: partition.listing.start
         case .cleaner: partition.core.log.cleanedUpTo
         }
     }
@@ -63,14 +63,14 @@ struct BackupWriter {
             previous = previous.filter { !$0.key.hasPrefix(prefix) }
         }
         try files.createDirectory(target + "/" + partition.name)
-        for number in partition.inventory.segments.indices {
+        for number in partition.listing.segments.indices {
             try writeSegment(number, of: partition)
         }
-        for offset in partition.inventory.producerSnapshots {
+        for offset in partition.listing.producerSnapshots {
             try copyIfPresent(prefix + LogFileName.name(offset, .snapshot))
         }
-        if !partition.inventory.epochs.isEmpty {
-            let epochs = LeaderEpochCheckpoint.encode(partition.inventory.epochs)
+        if !partition.listing.epochs.isEmpty {
+            let epochs = LeaderEpochCheckpoint.encode(partition.listing.epochs)
             try put(epochs, at: prefix + LeaderEpochCheckpoint.fileName)
         }
         try copyIfPresent(prefix + PartitionMetadata.fileName)
@@ -98,13 +98,13 @@ struct BackupWriter {
 
     private mutating func writeSegment(_ number: Int, of partition: StoreSnapshot.Partition) throws
     {
-        let (base, size) = partition.inventory.segments[number]
-        let successor = partition.inventory.segments.dropFirst(number + 1).first?.base
-        let isFinal = successor.map { $0 < partition.inventory.end } ?? false
+        let (base, size) = partition.listing.segments[number]
+        let successor = partition.listing.segments.dropFirst(number + 1).first?.base
+        let isFinal = successor.map { $0 < partition.listing.end } ?? false
         func name(_ kind: LogFileName.Kind) -> String {
             partition.name + "/" + LogFileName.name(base, kind)
         }
-        let (log, offsets) = (name(.log), base..<max(base, partition.inventory.end))
+        let (log, offsets) = (name(.log), base..<max(base, partition.listing.end))
         let file = try files.open(source + "/" + log, .read)
         let kept = try reusableBytes(of: log, index: name(.index), in: file, size: size)
         if kept == nil, previous[log] != nil { try Self.verify(file, size: size, offsets: offsets) }
@@ -128,7 +128,7 @@ struct BackupWriter {
             let bytes = try files.readAll(source + "/" + index, limit: Self.sizeLimit)
             try put(
                 successor == nil
-                    ? Self.entries(bytes, kind, base, below: partition.inventory.end) : bytes,
+                    ? Self.entries(bytes, kind, base, below: partition.listing.end) : bytes,
                 at: index)
         }
     }

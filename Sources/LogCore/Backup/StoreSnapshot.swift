@@ -8,11 +8,11 @@ internal import ApusPrimitives
 struct StoreSnapshot: Sendable {
     struct Partition: Sendable {
         let core: PartitionCore
-        let inventory: LogInventory
+        let listing: LogListing
 
         fileprivate init(_ core: PartitionCore) throws(LogStoreError) {
             self.core = core
-            inventory = try core.calling { () throws(LogError) in try core.log.inventory }
+            listing = try core.calling { () throws(LogError) in try core.log.listing }
         }
 
         /// Its directory, relative to the store's.
@@ -57,7 +57,7 @@ struct StoreSnapshot: Sendable {
     /// Returns when the store has all of the snapshot on disk. From then on no crash makes a closed
     /// segment the active one again, as long as a record follows it.
     func synchronize() throws(LogStoreError) {
-        try PartitionCore.synchronize(partitions.map { ($0.core, $0.inventory.end.rawValue) })
+        try PartitionCore.synchronize(partitions.map { ($0.core, $0.listing.end.rawValue) })
     }
 
     /// Why the snapshot is no longer valid: `closed` or `unknownTopic`.

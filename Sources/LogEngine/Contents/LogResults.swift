@@ -53,7 +53,7 @@ package struct LogBounds: Sendable {
 }
 
 /// What the files of a log hold at one moment.
-package struct LogInventory: Sendable {
+package struct LogListing: Sendable {
     package let start: Offset
     package let end: Offset
     /// Ascending.

@@ -147,10 +147,10 @@ extension Log {
         }
     }
 
-    package var inventory: LogInventory {
+    package var listing: LogListing {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in
-                LogInventory(
+                LogListing(
                     start: contents.startOffset, end: contents.endOffset,
                     segments: contents.segments.map { ($0.baseOffset, $0.size) },
                     producerSnapshots: contents.snapshots, epochs: contents.epochs.entries)
