@@ -178,7 +178,8 @@ let package = Package(
             "SimulationTests",
             [
                 "ApusSimulate", "ApusSimulation", "ApusCoordination", "ApusWireProtocol",
-                "ApusNetworking", "LogCore", "ApusRecordFormat", "ApusPrimitives",
+                "ApusNetworking", "LogCore", "ApusLogInspection", "ApusRecordFormat",
+                "ApusPrimitives",
             ],
             exclude: ["Quorum/Scenarios"]),
         .target(

@@ -1,3 +1,4 @@
+import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
 import ApusWireProtocol

@@ -1,4 +1,5 @@
 import ApusLogEngine
+import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation

@@ -1,5 +1,6 @@
 internal import ApusBrokerHarness
 internal import ApusClient
+internal import ApusLogEngine
 internal import ApusLogShapes
 internal import ApusPrimitives
 internal import ApusRecordFormat
