@@ -1,8 +1,9 @@
 import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
-import LogCore
 import Testing
+
+@testable import LogCore
 
 @Suite("A store whose disk has no byte free")
 struct FullStoreTests {
@@ -135,19 +136,42 @@ struct FullStoreTests {
         try topic.append((0..<1000).map { _ in NewRecord("x") }, durability: .synced)
         let (store, partition) = (topic.store, try topic.partition(0))
         let cursor = try store.cursor(named: "c")
+        // Their markers alone are larger than the reserve.
+        let first = try partition.read(from: .earliest, maxRecords: 500)
+        for record in first {
+            try store.transaction { try $0.commit(cursor, after: [record], in: topic) }
+        }
+        let beside = try rig.openReadOnly().topic("t").partition(0)
+        #expect(try beside.position(ofCursor: "c") == 500)
         rig.disk.fill()
-        for record in try partition.read(from: .earliest) {
+        for record in try partition.read(from: .offset(500)) {
             if inTransactions {
                 try store.transaction { try $0.commit(cursor, after: [record], in: topic) }
             } else {
                 try cursor.commit(after: [record], in: topic)
             }
         }
+        #expect(try beside.position(ofCursor: "c") == 1000)
         let reopened = try rig.killed().open()
         #expect(
             try reopened.cursor(named: "c").position(of: reopened.topic("t").partition(0)) == 1000)
         #expect(storeError { try topic.append(value) }?.isStorageFull == true)
         try store.deleteTopic("t")
+    }
+
+    @Test("appends never get the space that the reserve has lent")
+    func lentSpace() throws {
+        let topic = try filled()
+        var errors: [LogStoreError?] = []
+        try topic.store.reserve.spend(.all) { () throws(LogStoreError) in
+            errors.append(storeError { try topic.append(value) })
+            errors.append(
+                storeError { try topic.store.transaction { try $0.append(value, to: topic) } })
+            if errors.count < 6 { throw .storageFull(path: "") }
+        }
+        #expect(errors.allSatisfy { $0?.isStorageFull == true })
+        rig.disk.makeRoom()
+        #expect(try topic.append(value).offset == 20)
     }
 
     @Test("a record that is appended and cannot be synced is named in the error")

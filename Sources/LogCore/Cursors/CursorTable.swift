@@ -128,9 +128,6 @@ final class CursorTable: Sendable {
         return positions
     }
 
-    /// nil until a position is first committed.
-    var log: PartitionCore? { state.withLock { $0.log } }
-
     var cursorNames: [String] {
         state.withLock { Set($0.positions.keys.filter { !$0.isEnd }.map(\.cursor)) }.sorted()
     }
@@ -319,5 +316,56 @@ extension CursorTable.Key {
         }
         self.init(
             cursor: String(parts[0]), topic: String(parts[1]), topicID: id, partition: partition)
+    }
+}
+
+// MARK: On a full disk
+
+extension CursorTable {
+    /// No position's record is smaller.
+    private static let leastRecordBytes = 32
+
+    /// Writes all positions to a new segment, and deletes the older ones. Unlike compaction, that needs no
+    /// room for the markers of earlier transactions. It does nothing if it would free little, or if the
+    /// reserve is too small.
+    ///
+    /// The old segments go only once the copy is on disk. If a crash leaves both, they say the same.
+    func rewriteLog() throws(LogStoreError) {
+        let reserve = transactions.reserve
+        let (log, count) = state.withLock { ($0.log, $0.positions.count) }
+        guard let log, count * Self.leastRecordBytes <= reserve.spareBytes else { return }
+        let copy = try transactions.between { () throws(LogStoreError) -> Range<Int64>? in
+            let batch = try Self.copyOfPositions(in: log)
+            let size = try log.calling { () throws(LogError) in try log.log.sizeInBytes }
+            guard let batch, batch.count <= min(reserve.spareBytes, size / 2) else { return nil }
+            return try reserve.spend(.all) { () throws(LogStoreError) in
+                try log.calling { () throws(LogError) in try log.log.roll(now: log.clock.wall()) }
+                let offsets = try log.write(batch)
+                try log.calling { () throws(LogError) in
+                    try log.log.commit(upTo: Offset(offsets.upperBound))
+                }
+                return offsets
+            }
+        }
+        guard let copy else { return }
+        try log.deleteRecords(before: copy.lowerBound)
+        _ = try log.calling { () throws(LogError) in
+            try log.log.applyRetention(now: log.clock.wall())
+        }
+    }
+
+    /// One batch with the newest record of each position; nil if there are none. The records keep their
+    /// times, by which a broker decides which positions to adopt.
+    private static func copyOfPositions(in log: PartitionCore) throws(LogStoreError) -> Bytes? {
+        var newest: [Key: NewRecord] = [:]
+        try forEachChange(in: log, from: .earliest) { key, offset, time in
+            newest[key] = offset.map {
+                NewRecord(
+                    RecordBytes(String($0)), key: RecordBytes(key.text), timestamp: time.rawValue)
+            }
+            return newest.count
+        }
+        let records = newest.map { ($0.key.text, $0.value) }.sorted { $0.0 < $1.0 }.map(\.1)
+        return records.isEmpty ? nil : try log.batch(records, settings)
     }
 }

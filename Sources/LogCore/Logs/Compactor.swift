@@ -27,6 +27,9 @@ final class Compactor: Sendable {
     func run() {
         pass.withLock { _ in
             if isStopped { return }
+            var resources = CleaningResources()
+            resources.mapBytes = memoryBytes
+            resources.isCancelled = { [self] in isStopped }
             let now = clock.wall()
             var ends: [TopicPartition: Offset] = [:]
             var finished: Set<TopicPartition> = []
@@ -38,34 +41,6 @@ final class Compactor: Sendable {
                 if !report.isMapFull || report.end >= end { finished.insert(partition) }
             }
         }
-    }
-
-    /// Compacts all of a log, its active segment too, on a disk that is full. Returns whether the log
-    /// has shrunk. A log that has grown little since its last compaction is left alone.
-    func shrink(_ storeLog: StoreLog, using reserve: StoreReserve) -> Bool {
-        pass.withLock { _ in
-            let log = storeLog.log
-            guard !isStopped, let before = try? log.sizeInBytes,
-                before >= 2 * (log.lastCleaning?.bytesKept ?? 0) + Self.leastGrowth
-            else { return false }
-            try? reserve.spend(.all) { () throws(LogStoreError) in
-                try storeLog.calling { () throws(LogError) in
-                    try log.roll(now: clock.wall())
-                    try LogCleaner(log).clean(resources, now: clock.wall())
-                }
-            }
-            return (try? log.sizeInBytes) ?? before < before
-        }
-    }
-
-    /// A disk block. Less would free nothing.
-    private static let leastGrowth = 4096
-
-    private var resources: CleaningResources {
-        var resources = CleaningResources()
-        resources.mapBytes = memoryBytes
-        resources.isCancelled = { [self] in isStopped }
-        return resources
     }
 
     private func currentEnd(of partition: TopicPartition) -> Offset {

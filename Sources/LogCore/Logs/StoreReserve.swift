@@ -1,12 +1,13 @@
 internal import ApusLogEngine
 internal import ApusPrimitives
+internal import Synchronization
 
 /// Keeps a store usable on a full disk, so that a program can make room.
 ///
 /// The file `apus-reserve` holds disk space, and its content means nothing. A write that makes room, or that
 /// finishes a change, is tried again with more space: first that of deleted files which wait for their
-/// removal, then a part of the reserve. What the write leaves over is taken back at once, before
-/// appends use it up.
+/// removal, then a part of the reserve. What the write leaves over is
+/// taken back at once. Appends fail until the reserve is whole again, so that they never get its space.
 ///
 /// Bound: `baseBytes` and 4 KiB a partition; at most 4 MiB, and an eighth of the disk.
 final class StoreReserve: Sendable {
@@ -43,6 +44,8 @@ final class StoreReserve: Sendable {
     private let baseBytes: Int
     /// How many writes use released space. Held while the file's size changes.
     private let borrowers = Guarded(0, rank: .branch)
+    /// Space has been released, and not all of it is back.
+    private let isLent = Atomic(false)
 
     /// - Parameter baseBytes: zero for a store that keeps no reserve.
     init(in directory: LogDirectory?, baseBytes: Int) {
@@ -76,6 +79,23 @@ final class StoreReserve: Sendable {
             }
         }
     }
+
+    /// Call this before an append.
+    ///
+    /// - Throws: `storageFull` while the only free space may be the reserve's.
+    @inline(__always)
+    func requireWhole() throws(LogStoreError) {
+        if isLent.load(ordering: .relaxed) { try takeBack() }
+    }
+
+    @inline(never)
+    private func takeBack() throws(LogStoreError) {
+        reclaimSpace()
+        if isLent.load(ordering: .relaxed), let owned { throw .storageFull(path: owned.path) }
+    }
+
+    /// What a write may use of the remedies' half, if it frees more than that afterwards.
+    var spareBytes: Int { fullSize / 4 }
 
     /// If the disk is short of space, removes deleted files without waiting for their time. Then refills
     /// the reserve.
@@ -114,6 +134,7 @@ final class StoreReserve: Sendable {
                     size += count
                 }
             }
+            if size >= wanted { isLent.store(false, ordering: .relaxed) }
         }
     }
 
@@ -155,6 +176,7 @@ final class StoreReserve: Sendable {
             guard let file = open(.readWrite), let size = try? file.size(), size > kept else {
                 return false
             }
+            isLent.store(true, ordering: .relaxed)
             return (try? file.truncate(to: max(size - bytes, kept))) != nil
         }
     }

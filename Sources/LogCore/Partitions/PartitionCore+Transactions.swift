@@ -11,6 +11,7 @@ extension PartitionCore {
     func writeBetweenTransactions(
         _ batch: Bytes, expected: Int64?
     ) throws(LogStoreError) -> Range<Int64> {
+        try transactions.reserve.requireWhole()
         do throws(LogError) {
             return try storeLog.write(batch, expected: expected, isYielding: true)
         } catch .transactionUnderWay {
@@ -38,6 +39,7 @@ extension PartitionCore {
     func write(
         _ batch: Bytes, ifUnchanged version: KeyVersion, isIndexed: Bool
     ) throws(LogStoreError) -> Range<Int64> {
+        try transactions.reserve.requireWhole()
         let offsets = try conditionalAppend.withLock { (_) throws(LogStoreError) -> Range<Int64>? in
             for _ in 0..<3 {
                 let end = try stableEnd

@@ -29,11 +29,17 @@ final class StoreDecisions: Sendable {
 
     func positions(of cursor: String, in partitions: [PartitionOnDisk]) throws -> [Int64?] {
         try state.withLock { state in
-            do {
-                try catchUp(&state)
-            } catch {
-                state = State()
-                throw error
+            for isLastTry in [false, true] {
+                do {
+                    try catchUp(&state)
+                    break
+                } catch {
+                    state = State()
+                    // On a full disk the store rewrites the log, which then starts with all positions.
+                    guard case LogStoreError.offsetOutOfRange = error, !isLastTry else {
+                        throw error
+                    }
+                }
             }
             return partitions.map { partition in
                 let key = CursorTable.Key(

@@ -47,7 +47,7 @@ extension Cursor {
         for index in stride(from: 0, to: new.count, by: Self.storedAtOnce) {
             try move(to: Array(new[index...].prefix(Self.storedAtOnce)), movingBack: false)
         }
-        if isWholeTopic { try store.cursors.commit([note: 0], movingBack: false) }
+        if isWholeTopic { try store.commitCursors([note: 0], movingBack: false) }
         return offsets
     }
 }

@@ -98,7 +98,7 @@ extension LogStore {
         }
     }
 
-    /// As `CursorTable.commit`. On a full disk it compacts the cursors' log when needed, or commits would
+    /// As `CursorTable.commit`. On a full disk it rewrites the cursors' log when needed, or commits would
     /// use up their share of the reserve before a cursor has passed a segment.
     ///
     /// - Precondition: the caller holds no lock.
@@ -108,9 +108,10 @@ extension LogStore {
         do throws(LogStoreError) {
             try cursors.commit(positions, movingBack: movingBack)
         } catch {
-            guard case .storageFull = error, let log = cursors.log?.storeLog,
-                compactor.shrink(log, using: reserve)
-            else { throw error }
+            guard case .storageFull = error else { throw error }
+            // A backup holds this lock while it copies the segments. Try again even if nothing is rewritten,
+            // because another thread may have just done it.
+            retention.withLock { _ in try? cursors.rewriteLog() }
             reserve.reclaimSpace()
             try cursors.commit(positions, movingBack: movingBack)
         }

@@ -186,6 +186,7 @@ extension Transaction.Part {
         let settings = topic.settings
         var batch: Bytes?
         if !records.isEmpty {
+            try partition.transactions.reserve.requireWhole()
             batch = try partition.batch(records, settings, isTransactional: true)
         }
         if let batch, settings.indexesKeys {

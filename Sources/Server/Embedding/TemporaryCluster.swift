@@ -119,9 +119,11 @@ public final class TemporaryCluster: Sendable {
             options.onMessage = { onMessage($0, "node \(id): \($1)") }
         }
         let node = try await Node.start(settings[id - 1], options: options, in: directory)
-        let isWanted = state.withLock { state in
-            state.nodes = (state.nodes.filter { $0.id != id } + [node]).sorted { $0.id < $1.id }
-            return state.directory != nil
+        // The replaced node is freed outside the lock, because that takes locks of its own.
+        let (isWanted, _) = state.withLock { state in
+            let before = state.nodes
+            state.nodes = (before.filter { $0.id != id } + [node]).sorted { $0.id < $1.id }
+            return (state.directory != nil, before)
         }
         if isWanted { return node }
         await node.stop()
