@@ -43,6 +43,18 @@ import Testing
         try eventually { try queue.storedStart(in: new) == 0 }
     }
 
+    @Test("a new topic is read from its start although the last member has left before noticing it")
+    func leavesBeforeNoticing() throws {
+        let queue = try ShareQueue()
+        _ = try join(["new"], assigned: 0, queue.admin)
+        try queue.admin.createTopic("new")
+        try queue.produce(["a", "b"], to: "new")
+        var leaving = ShareGroupHeartbeatRequest()
+        (leaving.groupId, leaving.memberId, leaving.memberEpoch) = ("g", "a", -1)
+        try #require(try queue.admin.call(leaving).errorCode == 0)
+        #expect(try queue.storedStart(in: join(["new"], assigned: 1, queue.admin)[0]) == 0)
+    }
+
     @Test(
         "a topic that is created, or created again, after the subscription is read from its start")
     func topicAfterSubscription() throws {
@@ -268,6 +280,25 @@ import Testing
         }
         try fixture.allow("alice", .write, "dlq.t")
         #expect(try alice.alter((32, "g"), [(name, " dlq.t ")]).code == .noError)
+    }
+
+    @Test("a group's trouble names its dead-letter topic only to those who may describe that")
+    func hiddenTopic() throws {
+        let fixture = try SecureFixture(ShareQueue.settings)
+        try fixture.allow("alice", .describe, type: 3, "g")
+        let setting: [(String, String?)] = [("errors.deadletterqueue.topic.name", "dlq.secret")]
+        try #require(try fixture.admin.alter((32, "g"), setting).code == .noError)
+        let alice = try fixture.connect(as: "alice", "hers")
+        var request = ListGroupsRequest()
+        request.includeTroubles = true
+        func told() throws -> [Bool] {
+            try alice.call(request).troubles.map {
+                ($0.deadLetterTopic + $0.reason).contains("secret")
+            }
+        }
+        try eventually { try told() == [false] }
+        try fixture.allow("alice", .describe, "dlq.secret")
+        try eventually { try told() == [true] }
     }
 
     // MARK: Metrics

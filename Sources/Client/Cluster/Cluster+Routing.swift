@@ -60,6 +60,28 @@ extension Cluster {
         return try (answers[partition] ?? .failure(.missing(.partition(partition)))).get()
     }
 
+    /// As `callLeader`, for requests that leave in order on one connection, without waiting for each other.
+    package nonisolated func callLeader<Request: RequestMessage>(
+        of partition: TopicPartition, pipelining requests: [Request], atMost limit: Int16 = .max
+    ) async throws -> [Request.Response] {
+        let deadline = deadline
+        let answers: [TopicPartition: Answered<[Request.Response]>] = try await askLeaders(
+            of: [partition], by: deadline
+        ) { share in
+            let (results, sink) = AsyncStream<Result<Request.Response, ClientError>>.makeStream()
+            for request in requests {
+                try share.connection.send(request, atMost: limit, by: deadline) { sink.yield($0) }
+            }
+            var responses: [Request.Response] = []
+            for await result in results.prefix(requests.count) {
+                responses.append(try result.get())
+            }
+            try Task.checkCancellation()
+            return [partition: .success(responses)]
+        }
+        return try (answers[partition] ?? .failure(.missing(.partition(partition)))).get()
+    }
+
     /// Sends a request as it is to the coordinator of a group and gives its answer, whatever that
     /// says; only what keeps it from being asked is tried again.
     package nonisolated func callCoordinator<Request: RequestMessage>(

@@ -199,10 +199,20 @@ extension ConsumerGroupDescribeRequest: GuardedRequest {
 
 extension ListGroupsRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<ListGroupsResponse> {
-        if access.allows(.describe, .cluster) { return .allowed }
+        let seesAll = access.allows(.describe, .cluster)
+        if seesAll, !includeTroubles { return .allowed }
         return .partly { response in
-            response.groups.removeAll { !access.allows(.describe, .group($0.groupId)) }
-            response.troubles.removeAll { !access.allows(.describe, .group($0.groupId)) }
+            if !seesAll {
+                response.groups.removeAll { !access.allows(.describe, .group($0.groupId)) }
+                response.troubles.removeAll { !access.allows(.describe, .group($0.groupId)) }
+            }
+            for (index, trouble) in response.troubles.enumerated()
+            where !trouble.deadLetterTopic.isEmpty
+                && !access.allows(.describe, .topic(trouble.deadLetterTopic))
+            {
+                response.troubles[index].deadLetterTopic = "?"
+                response.troubles[index].reason = "its dead-letter topic is unusable"
+            }
         }
     }
 }

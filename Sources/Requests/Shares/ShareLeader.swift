@@ -196,9 +196,14 @@ package final class ShareLeader: Sendable {
             if let error = stall.letters,
                 let topic = cluster.shareSettings(of: group).deadLetterTopic
             {
-                let reason =
-                    cluster.problem(withDeadLetterTopic: topic)
-                    ?? "its dead letters cannot be written: \(error.message)"
+                let problem = cluster.problem(withDeadLetterTopic: topic)
+                // The topic has been fixed since the last attempt.
+                if problem == nil, cluster.image.topic(named: topic) != nil,
+                    [.invalidConfig, .unknownTopicOrPartition].contains(error.code)
+                {
+                    continue
+                }
+                let reason = problem ?? "its dead letters cannot be written: \(error.message)"
                 add(group.text, topic: topic, isStalled: true, reason)
             } else if let error = stall.state {
                 add(

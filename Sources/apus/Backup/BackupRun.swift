@@ -203,7 +203,16 @@ struct BackupRun {
                 let topics = Set(known.keys.map(\.topic))
                 for partition in partitions where topics.contains(partition.topic) {
                     // The group would start at 0 in a partition that was added while it had no members.
-                    let start = known[partition]?.offset ?? .zero
+                    var start = known[partition]?.offset ?? .zero
+                    // Lost state reads like a group that has not started. Its waiting jobs must not be skipped.
+                    if start < .zero,
+                        let last = copier.backup[partition].shareStarts[group.id.exact]
+                    {
+                        session.note(
+                            "share group \"\(group.id)\" has no progress in \(partition) any more, so "
+                                + "the backup keeps its last start offset, \(last)")
+                        start = last
+                    }
                     if start >= .zero { starts[partition, default: [:]][group.id.exact] = start }
                 }
             } catch let error as ClientError where error.code == .unsupportedVersion {

@@ -49,15 +49,38 @@ extension Cluster {
         return fetched
     }
 
-    /// Appends a batch of an idempotent producer. Returns its offset.
-    nonisolated func produce(_ batch: Bytes, to partition: TopicPartition) async throws -> Offset {
+    private static func request(_ batch: Bytes, to partition: TopicPartition) -> ProduceRequest {
         var part = ProduceRequest.PartitionProduceData()
         (part.index, part.records) = (partition.partition.rawValue, .bytes(batch))
         var topic = ProduceRequest.TopicProduceData()
         (topic.name, topic.partitionData) = (partition.topic, [part])
         var request = ProduceRequest()
         (request.acks, request.timeoutMs, request.topicData) = (-1, 20_000, [topic])
-        return try await untilSettled {
+        return request
+    }
+
+    /// Appends consecutive batches of an idempotent producer, and returns their offsets.
+    ///
+    /// - Precondition: there are at most five, and the partition knows the producer unless there is one.
+    ///   Only then does it refuse a batch that overtakes another, and recognise each one that is sent again.
+    nonisolated func produce(_ batches: [Bytes], to partition: TopicPartition) async throws
+        -> [Offset]
+    {
+        let requests = batches.map { Self.request($0, to: partition) }
+        let responses = try? await callLeader(of: partition, pipelining: requests, atMost: 12)
+        var offsets = (responses ?? []).map { $0.responses.first?.partitionResponses.first }
+            .prefix { $0?.errorCode == 0 }.map { Offset($0?.baseOffset ?? -1) }
+        // From the first failure on, one at a time and with retries.
+        for request in requests[offsets.count...] {
+            offsets.append(try await produce(request, to: partition))
+        }
+        return offsets
+    }
+
+    private nonisolated func produce(
+        _ request: ProduceRequest, to partition: TopicPartition
+    ) async throws -> Offset {
+        try await untilSettled {
             let response = try await callLeader(of: partition, request, atMost: 12)
             let result = response.responses.first?.partitionResponses.first
             if let error = ClientError.refusal(

@@ -35,6 +35,19 @@ internal import Testing
         #expect(await source("group describe w").dropFirst(2) == ["old 0 1 3 2 - - -"])
     }
 
+    @Test("a backup keeps the progress that the cluster has lost")
+    func lostProgress() async throws {
+        let (source, target) = (try Desk(), try Desk())
+        let path = source.place.path + "/backup"
+        await source("produce jobs", input: "a\nb\n")
+        await source("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        await source("backup \(path)")
+        await source("topic delete __share_group_state --execute")
+        #expect(await source.run("backup \(path)").errors.contains("keeps its last start offset"))
+        await target("restore \(path)")
+        #expect(await target("group describe w").contains("jobs 0 0 2 2 - - -"))
+    }
+
     @Test("jobs in a partition that was added while the group had no members are not skipped")
     func addedPartition() async throws {
         let (source, target) = (try Desk(), try Desk())

@@ -288,6 +288,18 @@ import Testing
         #expect(share.machine.isIdle)
     }
 
+    @Test("letters are not retried for a group that was deleted during the delay")
+    func deletedDuringDelay() {
+        let share = Fixture([0...0], stored: [(0...0, .archiving, 1)]) {
+            $0.deadLetterTopic = "dlq.t"
+        }
+        share.fetch()
+        share.finishLetters(failed: true)
+        share.readError = .invalidRequest
+        share.wait(10_000)
+        #expect(share.letters == nil && share.machine.isIdle)
+    }
+
     // MARK: Mistakes that Kafka has made
 
     @Test("releasing a session does not take back the delivery count (KAFKA-19972)")

@@ -78,7 +78,7 @@ extension GroupShard {
     /// The records of a decision have been replayed.
     mutating func carryOut(_ change: ShareGroupChange, _ step: inout GroupStep) {
         if let (ticket, answer) = change.answer { step.answer(ticket, answer) }
-        withShare(change.group) { $0.follow(change, &step) }
+        withShare(change.group) { [cluster] in $0.follow(change, in: cluster, &step) }
     }
 
     func refuse(_ change: ShareGroupChange, with code: ErrorCode, _ step: inout GroupStep) {

@@ -79,7 +79,9 @@ package struct ShareGroupChange: Sendable {
 // MARK: Volatile state
 
 extension ShareGroup {
-    mutating func follow(_ change: ShareGroupChange, _ step: inout GroupStep) {
+    mutating func follow(
+        _ change: ShareGroupChange, in cluster: MetadataImage, _ step: inout GroupStep
+    ) {
         if let member = change.renewed { renewSession(of: member, &step) }
         if let member = change.removed, deadlines.removeValue(forKey: member) != nil {
             step.cancelTimer(.session(group: id.exact, member: member.exact))
@@ -96,7 +98,8 @@ extension ShareGroup {
                 .shareOperation(group: id.exact),
                 at: operation.started.adding(milliseconds: Self.operationTimeout))
         }
-        if isEmpty { awaitedTopics = [] }
+        // The last member may leave before its heartbeat has noticed a new topic.
+        if isEmpty { awaitedTopics = awaitedTopics.filter { cluster.topic(named: $0.text) != nil } }
         if change.renewed != nil { orderCheckIfDue(&step) }
     }
 

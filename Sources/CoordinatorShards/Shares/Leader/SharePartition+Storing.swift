@@ -18,7 +18,11 @@ extension SharePartition {
     package mutating func takeEffects(at now: MonotonicTime) -> [Effect] {
         // Records below the log's start may have been released since.
         logStarts(at: Offset(logStart))
-        let mayWriteLetters = lettering.isDue(at: now)
+        let wasWaiting = lettering.notBefore != nil
+        var mayWriteLetters = lettering.isDue(at: now)
+        // The group may have been reset or deleted during the delay, so a retry reads the state first.
+        if wasWaiting, mayWriteLetters, phase == .active { needsCheck = true }
+        if lettering.isFailing, needsCheck { mayWriteLetters = false }
         if phase == .active, mayWriteLetters || settings.deadLetterTopic == nil { startLetters() }
         if storing.isDue(at: now) { startStoring() }
 

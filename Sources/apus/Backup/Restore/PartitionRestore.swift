@@ -16,6 +16,9 @@ struct PartitionRestore: Sendable {
     let plan: RestorePlan
     let cluster: Cluster
 
+    /// As many as a broker remembers of a producer.
+    private static let batchesInFlight = 5
+
     private var foreignRecords: BackupFailure {
         BackupFailure(
             "another client has changed \(partition) during the restore; stop it, delete topic "
@@ -31,6 +34,7 @@ struct PartitionRestore: Sendable {
         guard existing.lowerBound == .zero else { throw foreignRecords }
         var stored = StoredRecords(plan.backup[partition], in: plan.directory)
         var offset = Offset.zero
+        var waiting: [(batch: Bytes, offset: Offset)] = []
         while let codec = try stored.nextBatch() {
             var builder = RecordBatchBuilder(
                 compression: codec,
@@ -43,14 +47,22 @@ struct PartitionRestore: Sendable {
             }
             let next = offset.advanced(by: Int64(builder.recordCount))
             if next > max(offset, existing.upperBound) {
-                let batch = try builder.build()
-                try Task.checkCancellation()
-                guard try await cluster.produce(batch, to: partition) == offset else {
-                    throw foreignRecords
+                waiting.append((try builder.build(), offset))
+                // The first batch goes alone, because an unknown producer may start at any sequence number.
+                if offset == existing.upperBound || waiting.count == Self.batchesInFlight {
+                    try await write(exchange(&waiting, with: []))
                 }
             }
             offset = next
         }
+        try await write(waiting)
+    }
+
+    private func write(_ batches: [(batch: Bytes, offset: Offset)]) async throws {
+        try Task.checkCancellation()
+        if batches.isEmpty { return }
+        let offsets = try await cluster.produce(batches.map(\.batch), to: partition)
+        guard offsets == batches.map(\.offset) else { throw foreignRecords }
     }
 
     private func endsWithRestoredBatch() async throws -> Bool {

@@ -78,7 +78,9 @@ final class RestoreRun {
             case .success(let group)? where !group.members.isEmpty:
                 throw BackupFailure(
                     "group \"\(group.id)\" has members, so its offsets cannot be restored; stop "
-                        + "them, or add --no-offsets")
+                        + "them, or add --no-offsets"
+                        + (plan.shareStarts[group.id.exact] == nil
+                            ? "" : ", with which they run all jobs again"))
             case .failure(let error)? where !error.isMissing: throw error
             default: break
             }
