@@ -87,15 +87,7 @@ final class HealthCheck: Sendable {
                 let sentence = "broker \(broker) does not respond; check that it is running"
                 return facts.unreachable.append(("Broker \(broker)", sentence))
             }
-            if response.errorCode != 0 { facts.uncheckedBrokers.append(broker) }
-            for result in response.results {
-                var directory = ClusterFacts.Directory(result.logDir, of: broker)
-                directory.isOffline = result.errorCode != 0
-                directory.freeBytes = result.usableBytes < 0 ? nil : result.usableBytes
-                directory.totalBytes = result.totalBytes
-                directory.truncatedTails = result.truncatedTails
-                facts.directories.append(directory)
-            }
+            facts.addDirectories(response, of: broker)
         }
     }
 
@@ -151,35 +143,6 @@ final class HealthCheck: Sendable {
 }
 
 extension ClusterFacts {
-    fileprivate mutating func addPartitions(of metadata: MetadataResponse) {
-        for topic in metadata.topics {
-            for partition in topic.partitions {
-                addPartition(
-                    of: topic.name ?? "", hasLeader: partition.leaderId >= 0,
-                    replicas: partition.replicaNodes.count, inSync: partition.isrNodes.count)
-            }
-        }
-    }
-
-    /// A user who may not describe the quorum learns nothing of it.
-    fileprivate mutating func addQuorum(_ response: DescribeQuorumResponse) {
-        guard let partition = response.topics.first?.partitions.first else { return }
-        hasController = partition.errorCode != ErrorCode.notLeaderOrFollower.rawValue
-        // The leader's last fetch is the time of its response.
-        let now = partition.currentVoters.first { $0.replicaId == partition.leaderId }?
-            .lastFetchTimestamp
-        func member(_ state: DescribeQuorumResponse.ReplicaState) -> QuorumMember {
-            let last = state.lastFetchTimestamp
-            return QuorumMember(
-                BrokerID(state.replicaId), hasFetched: state.logEndOffset >= 0,
-                sinceFetch: now.flatMap { $0 < 0 || last < 0 ? nil : $0 - last },
-                unrecordedAddress: response.nodes.first { $0.nodeId == state.replicaId }?
-                    .unrecordedAddress)
-        }
-        voters = partition.currentVoters.map(member)
-        observers = partition.observers.map(member)
-    }
-
     fileprivate var json: String {
         let entries = findings.map { finding in
             """

@@ -10,6 +10,7 @@ enum Simulate {
                simulate fuzz [--seconds N] [--seed S] [--memory MIB] [TARGET…]
                simulate fuzz --list
                \(LogOptions.usage)
+               \(BreakageCommand.usage)
                simulate races
         TARGET is a name from the list, or the part of one before a slash.
         """
@@ -20,6 +21,7 @@ enum Simulate {
             switch words.first {
             case "fuzz": fuzz(Array(words.dropFirst()))
             case "log": log(Array(words.dropFirst()))
+            case "breakages": breakages(Array(words.dropFirst()))
             case "races" where words.count == 1: listRaces()
             case let word? where word.hasPrefix("--"): seeds(words, of: .broker)
             case let word?:
@@ -73,6 +75,14 @@ enum Simulate {
     private static func log(_ arguments: [String]) -> Bool {
         do throws(InvalidOption) {
             return LogCommand(options: try LogOptions(arguments)).run()
+        } catch {
+            stop("\(error.description)\n\(usage)")
+        }
+    }
+
+    private static func breakages(_ arguments: [String]) -> Bool {
+        do throws(InvalidOption) {
+            return try BreakageCommand(arguments).run()
         } catch {
             stop("\(error.description)\n\(usage)")
         }

@@ -81,9 +81,14 @@ final class ClusterScene: ClientScene {
     }
 
     /// A machine with an empty disk for a node that is a broker only. It is down.
-    func addBroker(_ id: Int, host: String) throws(Violation) -> SimulatedNode {
+    ///
+    /// - Parameter settings: those that the other nodes do not have.
+    func addBroker(
+        _ id: Int, host: String, settings: [String] = []
+    ) throws(Violation) -> SimulatedNode {
         let node = try SimulatedNode(
-            id, voters: nodes.map(\.host), brokerHost: host, overrides: overrides,
+            id, voters: nodes.map(\.host), brokerHost: host,
+            overrides: overrides.filter { $0 != NodeSettings.controllerOnly } + settings,
             sabotage: pauses?.sabotage ?? .none, pauses: pauses, fabric: fabric, judge: judge,
             seed: UInt64(agenda.choose(below: .max)), trace: trace)
         addedBrokers.append(node)

@@ -4,6 +4,8 @@ internal import ApusSettings
 
 /// The command line of a simulated node.
 struct NodeSettings {
+    static let controllerOnly = "process.roles=controller"
+
     private let id: Int
     private let host: String
     private let words: [String]
@@ -11,13 +13,17 @@ struct NodeSettings {
     /// - Parameters:
     ///   - hosts: of all voters, which are numbered from 1 on.
     ///   - brokerHost: of a node that is a broker only.
-    ///   - overrides: settings, `key=value`.
+    ///   - overrides: settings, `key=value`. With `controllerOnly`, a voter has no broker.
     init(_ id: Int, hosts: [String], brokerHost: String? = nil, overrides: [String]) {
         let host = brokerHost ?? hosts[id - 1]
         let roles =
-            brokerHost == nil
-            ? ["listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093"]
-            : ["listeners=PLAINTEXT://\(host):9092", "process.roles=broker"]
+            if brokerHost != nil {
+                ["listeners=PLAINTEXT://\(host):9092", "process.roles=broker"]
+            } else if overrides.contains(Self.controllerOnly) {
+                ["listeners=CONTROLLER://\(host):9093"]
+            } else {
+                ["listeners=PLAINTEXT://\(host):9092,CONTROLLER://\(host):9093"]
+            }
         let voters = zip(1..., hosts).map { "\($0)@\($1):9093" }.joined(separator: ",")
         let settings =
             [

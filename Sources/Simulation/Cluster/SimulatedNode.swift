@@ -5,7 +5,7 @@ internal import ApusServer
 internal import ApusSettings
 
 /// A machine of a cluster: a disk, and, while it runs, the shipping server code in a process of its
-/// own, as broker and controller.
+/// own, as broker, controller or both.
 ///
 /// States: *down*, with what is on the disk; *starting*; *up*; *stopping*. Inputs: `start`, `stop`,
 /// `kill`, `losePower`, `pause`. Starting and stopping take the time they need, while the other nodes go on: the
@@ -37,12 +37,12 @@ final class SimulatedNode: @unchecked Sendable {
     private enum State {
         case down(DiskState)
         case starting(Run, SimulatedThread)
-        case up(Run, Broker)
+        case up(Run, any RunningNode)
         case stopping(Run, SimulatedThread)
     }
     /// What a thread came to.
     private final class Outcome: @unchecked Sendable {
-        var broker: Broker?
+        var process: (any RunningNode)?
         var failure: String?
     }
 
@@ -87,17 +87,15 @@ final class SimulatedNode: @unchecked Sendable {
     var whenDiscarding: Discard.Observer?
     var whenAppending: SimulatedDisk.AppendObserver?
 
-    /// What it knows of the cluster; nil if it was never up.
-    var image: MetadataImage? {
-        if case .up(_, let broker) = state { return broker.image }
-        return lastImage
+    private var broker: Broker? {
+        if case .up(_, let process) = state { process as? Broker } else { nil }
     }
 
+    /// What its broker knows of the cluster; nil if that was never up.
+    var image: MetadataImage? { broker?.image ?? lastImage }
+
     /// Of the last record in `image`.
-    var metadataOffset: Offset {
-        if case .up(_, let broker) = state { return broker.metadataOffset }
-        return lastOffset
-    }
+    var metadataOffset: Offset { broker?.metadataOffset ?? lastOffset }
 
     /// Where clients reach it.
     var endpoint: Endpoint { Endpoint(host: host, port: 9092) }
@@ -170,17 +168,19 @@ final class SimulatedNode: @unchecked Sendable {
             log: OfflineWatch(log: trace ?? SilentLog(), wentOffline: run.hadFailedDisk))
         let outcome = Outcome()
         let network = sabotage.wrapped(run.network, node: Int32(id))
-        let giveUp: @Sendable () -> Void = { [weak self, agenda] in
+        let failed: @Sendable (String) -> Void = { [weak self, agenda, judge, id] reason in
+            if run.lifetime.isOver { return }
+            judge.require(run.hadTrouble.isSet, "node \(id) gives up: \(reason)")
             agenda.after(milliseconds: 0) { [weak self] in self?.whenGivenUp() }
         }
-        let thread = SimulatedThread(agenda.clock) { [configuration, judge, id] in
+        let thread = SimulatedThread(agenda.clock) { [configuration] in
             do throws(StartError) {
-                outcome.broker = try Broker.start(
-                    configuration, world: world, network: network
-                ) { reason in
-                    if run.lifetime.isOver { return }
-                    judge.require(run.hadTrouble.isSet, "node \(id) gives up: \(reason)")
-                    giveUp()
+                if configuration.roles.contains(.broker) {
+                    outcome.process = try Broker.start(
+                        configuration, world: world, network: network, failed: failed)
+                } else {
+                    outcome.process = try ControllerNode(
+                        configuration, world: world, network: network, failed: failed)
                 }
             } catch {
                 outcome.failure = "\(error)"
@@ -209,8 +209,8 @@ final class SimulatedNode: @unchecked Sendable {
 
     private func started(_ run: Run, _ outcome: Outcome) {
         if run.lifetime.isOver { return }
-        if let broker = outcome.broker {
-            state = .up(run, broker)
+        if let process = outcome.process {
+            state = .up(run, process)
             trace?(.info, "is up")
         } else {
             trace?(.warn, "does not start: \(outcome.failure ?? "")")
@@ -220,14 +220,14 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// Stops the process in the clean way. One that starts ends at once, as with a signal.
     func stop() {
-        guard case .up(let run, let broker) = state else {
+        guard case .up(let run, let process) = state else {
             if case .starting = state { kill() }
             return
         }
         trace?(.info, "stops")
-        lastImage = broker.image
+        lastImage = image
         let thread = SimulatedThread(agenda.clock) { [judge, id] in
-            let isClean = broker.stop()
+            let isClean = process.stop()
             judge.require(
                 isClean || run.lifetime.isOver || run.hadTrouble.isSet,
                 "node \(id) does not stop cleanly")
@@ -317,6 +317,9 @@ final class SimulatedNode: @unchecked Sendable {
         self.slowSyncs = slowSyncs
         if let run { trouble(run) }
     }
+
+    /// The disk of one of its log directories says that it has no room, until the process ends. Writes succeed.
+    func reportNoRoom(in directory: String) { run?.disk.faults.directoryWithoutRoom = directory }
 
     /// Every call to its disk fails with an I/O error until `repair`, also after a restart.
     func failDisk() {

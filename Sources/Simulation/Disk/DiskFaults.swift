@@ -17,6 +17,8 @@ package struct DiskFaults: Sendable {
     package var failures: [Int: Failure] = [:]
     /// Bytes that all files together may have.
     package var capacity: Int?
+    /// The file system of this directory reports no free space, whatever is written.
+    var directoryWithoutRoom: String?
     /// Every call fails with an I/O error.
     package var isFailed = false
     /// Learns of every call, and stalls the caller while the disk hangs.

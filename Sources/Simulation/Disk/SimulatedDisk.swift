@@ -324,6 +324,7 @@ package final class SimulatedDisk: FileSystem {
 
     package func capacity(_ path: String) throws(FileError) -> (total: Int, free: Int) {
         try look("statvfs", path) { (core) throws(Refusal) in
+            if path == core.faults.directoryWithoutRoom { return (1 << 40, 0) }
             guard let capacity = core.faults.capacity else { return (1 << 40, 1 << 39) }
             return (capacity, max(capacity - core.state.usedBytes, 0))
         }

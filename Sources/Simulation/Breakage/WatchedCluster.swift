@@ -1,0 +1,127 @@
+internal import ApusHealth
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Three brokers and three controllers that have founded a cluster, and an operator who asks one thing at a time.
+///
+/// Timeouts are the defaults. Nothing goes wrong but what the caller does to the nodes.
+final class WatchedCluster {
+    enum Layout: String, CaseIterable, Sendable {
+        case combined, dedicated
+    }
+
+    /// Milliseconds within which writes go on, and within which everything else happens.
+    static let (promise, patience): (Int64, Int64) = (15_000, 30_000)
+
+    let scene: ClusterScene
+    let brokers: [SimulatedNode]
+    private let callers: [Int: Caller]
+
+    var controllers: [SimulatedNode] { scene.nodes }
+
+    /// - Parameters:
+    ///   - settings: of all nodes.
+    ///   - brokerSettings: of brokers that are not controllers.
+    init(
+        _ layout: Layout = .combined, settings: [String] = [], brokerSettings: [String] = [],
+        trace: (@Sendable (String) -> Void)? = nil
+    ) throws(Violation) {
+        let roles = layout == .dedicated ? [NodeSettings.controllerOnly] : []
+        let scene = try ClusterScene(of: 3, seed: 1, overrides: settings + roles, trace: trace)
+        scene.fabric.weather = .calm
+        var added: [SimulatedNode] = []
+        for id in 4...6 where layout == .dedicated {
+            added.append(try scene.addBroker(id, host: "node-\(id)", settings: brokerSettings))
+        }
+        self.scene = scene
+        brokers = added.isEmpty ? scene.nodes : added
+        callers = Dictionary(uniqueKeysWithValues: brokers.map { ($0.id, Caller(scene, to: $0)) })
+        let all = scene.nodes + added
+        for node in all {
+            node.change { $0 = DiskState() }
+            // As the daemon does.
+            node.whenGivenUp = { [weak node] in node?.stop() }
+            node.start()
+        }
+        try scene.within(Self.patience, "the nodes start") { all.allSatisfy(\.isUp) }
+        for broker in brokers { callers[broker.id]?.start() }
+    }
+
+    deinit { for broker in brokers { callers[broker.id]?.stop() } }
+
+    /// Checks `problem` until it returns nil, and lets time pass in between.
+    func until(
+        within milliseconds: Int64 = patience, _ problem: () throws(Violation) -> String?
+    ) throws(Violation) {
+        let limit = scene.agenda.now.adding(milliseconds: milliseconds)
+        var pause: Int64 = 10
+        while let found = try problem() {
+            if scene.agenda.now > limit { throw Violation("for \(milliseconds) ms: \(found)") }
+            try scene.pass(milliseconds: pause)
+            pause = min(2 * pause, 500)
+        }
+    }
+
+    /// Stops the nodes cleanly, all at once.
+    func stop(_ nodes: [SimulatedNode]) throws(Violation) {
+        for node in nodes { node.stop() }
+        try scene.within(Self.patience, "the nodes stop") { nodes.allSatisfy(\.isDown) }
+    }
+
+    /// nil if the broker is down, or the connection is lost.
+    func call<Request: RequestMessage>(
+        _ broker: SimulatedNode?, _ request: Request, version: Int16
+    ) throws(Violation) -> Request.Response? {
+        guard let broker, broker.isUp else { return nil }
+        return try callers[broker.id]?.call(request, version: version)
+    }
+
+    var anyBroker: SimulatedNode? { brokers.first(where: \.isUp) }
+
+    func activeController() throws(Violation) -> SimulatedNode? {
+        let id = try describeQuorum()?.topics.first?.partitions.first?.leaderId
+        return controllers.first { Int32($0.id) == id }
+    }
+
+    private func describeQuorum() throws(Violation) -> DescribeQuorumResponse? {
+        var topic = DescribeQuorumRequest.TopicData()
+        (topic.topicName, topic.partitions) = (TopicName.clusterMetadata, [.init()])
+        return try call(anyBroker, DescribeQuorumRequest.with { $0.topics = [topic] }, version: 2)
+    }
+
+    /// What the health check finds now, by the rules of `apus cluster` and the console.
+    func findings() throws(Violation) -> [Finding] {
+        var facts = ClusterFacts()
+        var request = MetadataRequest()
+        (request.topics, request.allowAutoTopicCreation) = (nil, false)
+        guard let metadata = try call(anyBroker, request, version: 9),
+            let quorum = try describeQuorum()
+        else {
+            facts.hasController = false
+            return facts.findings
+        }
+        facts.addPartitions(of: metadata)
+        facts.addQuorum(quorum)
+        for broker in brokers {
+            let id = BrokerID(Int32(broker.id))
+            let request = DescribeLogDirsRequest.with { $0.topics = nil }
+            if !metadata.brokers.contains(where: { $0.nodeId == id.rawValue }) {
+                facts.fencedBrokers.append(id)
+            } else if let response = try call(broker, request, version: 4) {
+                facts.addDirectories(response, of: id)
+            } else {
+                facts.unreachable.append(("Broker \(id)", "broker \(id) does not respond"))
+            }
+        }
+        return facts.findings
+    }
+
+    func problems() throws(Violation) -> [Finding] {
+        try findings().filter { $0.severity == .problem }
+    }
+
+    func waitUntilHealthy() throws(Violation) {
+        try until { () throws(Violation) in try problems().first?.sentence }
+    }
+}

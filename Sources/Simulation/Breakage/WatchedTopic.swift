@@ -1,0 +1,151 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+
+/// A topic of a `WatchedCluster` with one partition, and the records that it has acknowledged.
+///
+/// A segment holds four records.
+final class WatchedTopic {
+    static let name = "watched"
+    static let id = TopicPartition(topic: name, partition: PartitionIndex(0))
+    /// Lets `writeInTransaction` do without a coordinator.
+    static let transactionSetting = "transaction.partition.verification.enable=false"
+
+    private let cluster: WatchedCluster
+    /// The number of the record at each offset that was acknowledged with acks=all.
+    private var acknowledged: [Int64: Int32] = [:]
+    private var nextNumber: Int32 = 0
+
+    init(
+        in cluster: WatchedCluster, on replicas: [SimulatedNode], minimumInSync: Int = 2,
+        settings: [(String, String)] = []
+    ) throws(Violation) {
+        self.cluster = cluster
+        var request = CreateTopicsRequest(
+            Self.name, partitions: -1, replicas: -1,
+            configuration: [
+                ("min.insync.replicas", "\(minimumInSync)"), ("internal.segment.bytes", "1200"),
+                ("index.interval.bytes", "200"),
+            ] + settings)
+        request.topics[0].assignments = [.with { $0.brokerIds = replicas.map { Int32($0.id) } }]
+        try cluster.until { () throws(Violation) in
+            if partition == nil { _ = try cluster.call(cluster.anyBroker, request, version: 5) }
+            return partition?.isr.count == replicas.count ? nil : "the topic is not in sync"
+        }
+    }
+
+    /// By the newest metadata.
+    var partition: PartitionImage? { cluster.brokers.image?.partition(Self.id) }
+
+    var leader: SimulatedNode? {
+        cluster.brokers.first { Int32($0.id) == partition?.leader.rawValue }
+    }
+
+    /// Has an in-sync replica lead.
+    func elect(_ node: SimulatedNode) throws(Violation) {
+        let others = (partition?.replicas ?? []).map(\.rawValue).filter { $0 != Int32(node.id) }
+        let order = AlterPartitionReassignmentsRequest(
+            Self.name, [0], replicas: [Int32(node.id)] + others)
+        let election = ElectLeadersRequest.with { $0.topicPartitions = nil }
+        try cluster.until { () throws(Violation) in
+            _ = try cluster.call(cluster.anyBroker, order, version: 0)
+            _ = try cluster.call(cluster.anyBroker, election, version: 2)
+            return leader === node ? nil : "node \(node.id) does not lead"
+        }
+    }
+
+    // MARK: Writing
+
+    /// Writes one record at a time. Each must be acknowledged within the promised time.
+    func write(_ count: Int = 1) throws(Violation) {
+        for _ in 0..<count { try write(by: .none) }
+    }
+
+    /// Writes a record in a transaction of a new producer, and aborts that. Readers here see aborted records.
+    func writeInTransaction() throws(Violation) {
+        let producer = RecordBatchBuilder.Producer(
+            id: ProducerID(Int64(nextNumber)), epoch: ProducerEpoch(0), baseSequence: 0)
+        try write(by: producer)
+        var marker = WriteTxnMarkersRequest.WritableTxnMarker()
+        marker.producerId = producer.id.rawValue
+        marker.topics = [.with { ($0.name, $0.partitionIndexes) = (Self.name, [0]) }]
+        let request = WriteTxnMarkersRequest.with { $0.markers = [marker] }
+        let code = try cluster.call(leader, request, version: 1)?.markers.first?.topics.first?
+            .partitions.first?.errorCode
+        try require(code == 0, "a marker is refused with \(code ?? -1)")
+    }
+
+    private func write(by producer: RecordBatchBuilder.Producer) throws(Violation) {
+        try cluster.until(within: WatchedCluster.promise) { () throws(Violation) in
+            nextNumber += 1
+            var builder = RecordBatchBuilder(producer: producer, isTransactional: producer != .none)
+            builder.append(
+                timestamp: cluster.scene.agenda.clock.wall(), key: Bytes("\(nextNumber)"),
+                value: RecordMark(producer: 0, number: nextNumber).encoded(padding: 200))
+            var request = ProduceRequest((try? builder.build()) ?? .empty, to: Self.name)
+            request.timeoutMs = 1000
+            if producer != .none { request.transactionalId = Self.name }
+            let response = try cluster.call(leader, request, version: 9)?.responses.first?
+                .partitionResponses.first
+            guard let response, response.errorCode == 0 else {
+                return "no write is acknowledged (error \(response?.errorCode ?? -1))"
+            }
+            let earlier = acknowledged.updateValue(nextNumber, forKey: response.baseOffset)
+            try require(earlier == nil, "offset \(response.baseOffset) is acknowledged twice")
+            return nil
+        }
+    }
+
+    // MARK: Reading
+
+    /// Reads every acknowledged record from one replica, as a consumer does. It may have to retry, but must not skip any.
+    func requireRecords(on replica: SimulatedNode, from start: Int64 = 0) throws(Violation) {
+        var position = start
+        let end = (acknowledged.keys.max() ?? -1) + 1
+        try cluster.until { () throws(Violation) in
+            while position < end, let next = try read(from: position, on: replica) {
+                position = next
+            }
+            return position < end ? "node \(replica.id) does not serve offset \(position)" : nil
+        }
+    }
+
+    /// Returns the next position; nil if there is nothing to read yet.
+    func read(from position: Int64, on replica: SimulatedNode) throws(Violation) -> Int64? {
+        guard let data = try fetch(from: position, on: replica) else { return nil }
+        try require(
+            data.errorCode != ErrorCode.offsetOutOfRange.rawValue
+                || partition?.isr.contains(BrokerID(Int32(replica.id))) != true,
+            "node \(replica.id) is in sync, and calls offset \(position) out of range")
+        guard case .bytes(let bytes)? = data.records else { return nil }
+        var (found, next): ([Int64: Int32], Int64) = ([:], position)
+        var batches = RecordBatches(bytes)
+        while let batch = try? batches.next() {
+            next = batch.header.nextOffset.rawValue
+            guard var cursor = try? batch.records(decompressionLimit: 1 << 20) else { continue }
+            while let record = try? cursor.next() {
+                found[record.offset.rawValue] = RecordMark(record.value)?.number
+            }
+        }
+        for offset in position..<max(next, position) where acknowledged[offset] != nil {
+            try require(
+                found[offset] == acknowledged[offset],
+                "node \(replica.id) has lost the acknowledged record at offset \(offset)")
+        }
+        return next > position ? next : nil
+    }
+
+    func fetch(
+        from position: Int64, on replica: SimulatedNode
+    ) throws(Violation) -> FetchResponse.PartitionData? {
+        var part = FetchRequest.FetchPartition()
+        (part.fetchOffset, part.partitionMaxBytes) = (position, 1 << 20)
+        var request = FetchRequest()
+        (request.maxBytes, request.minBytes, request.maxWaitMs) = (1 << 20, 1, 100)
+        // A follower serves a consumer that names its rack.
+        (request.sessionEpoch, request.rackId) = (-1, "any")
+        request.topics = [.with { ($0.topic, $0.partitions) = (Self.name, [part]) }]
+        return try cluster.call(replica, request, version: 12)?.responses.first?.partitions.first
+    }
+}
