@@ -21,6 +21,8 @@ final class DirectoryContext: Sendable {
     let isFull = Atomic<Bool>(false)
     /// Called when the directory fails or becomes full.
     let troubleObserver = Mutex<@Sendable () -> Void>({})
+    /// nil unless the directory is a broker's.
+    let inventory: LogInventory?
     private let failed = Atomic<Bool>(false)
     private let cause = Mutex<FileError?>(nil)
     private let fullDisk: FullDiskLine
@@ -30,8 +32,9 @@ final class DirectoryContext: Sendable {
     ///   - descriptors: how many files of logs may have one at a time.
     init(
         world: World, path: String, volume: (any Volume)?, descriptors: Int,
-        producerBytes: Int = .max
+        producerBytes: Int = .max, inventory: LogInventory? = nil
     ) {
+        self.inventory = inventory
         producerMemory = MemoryAllowance(limit: producerBytes)
         self.world = world
         self.path = path

@@ -32,6 +32,10 @@ extension LogDirectory {
         let (start, epochs) = try source.withContents { (contents, _) throws(LogError) in
             (contents.startOffset, contents.epochs)
         }
+        // The copy would pass for whole.
+        if let gap = source.gaps.first {
+            throw .unexpectedAppendOffset(expected: gap.lowerBound, found: gap.upperBound)
+        }
         try copy.advanceLogStart(to: start)
         try copy.withContents { (contents, _) throws(LogError) in
             contents.epochs.replace(with: epochs)

@@ -8,7 +8,10 @@ extension LogDirectory {
 
     /// Whether the checkpoints tell of committed records of a partition that has no log here.
     package func missesRecords(of partition: TopicPartition) -> Bool {
-        log(partition) == nil && checkpoints.highWatermark[partition] ?? .zero > .zero
+        log(partition) == nil
+            && [checkpoints.highWatermark, checkpoints.recoveryPoint].contains {
+                $0[partition] ?? .zero > .zero
+            }
     }
 
     /// Retention, rolling and flushing by age, and the removals that are due. Blocks; for a
@@ -85,7 +88,7 @@ extension LogDirectory {
     private func replaceCheckpoints() throws(LogError) {
         try context.requireOnline()
         try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
-        try checkpoints.logStart.replace(context) { gather { $0.start } }
+        try checkpointStarts()
         try checkpoints.highWatermark.replace(context) { gather { $0.highWatermark } }
         // Cleaning keeps this one.
         try checkpoints.cleaner.replaceIfLost(context)

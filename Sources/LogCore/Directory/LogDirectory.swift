@@ -39,7 +39,10 @@ package final class LogDirectory: Sendable {
             report.findings.allSatisfy(\.isPartialWrite)
             ? .read(in: context.path, after: report.brokerEpoch, context.world.files) : .none
         // What recovery has cut may have been acknowledged.
-        lives = report.findings.isEmpty ? likelyLives : .none
+        let hasLoss =
+            context.inventory?.losses.isEmpty == false
+            || report.wasCleanStop && context.inventory?.missesLog { logs[$0] != nil } == true
+        lives = report.findings.isEmpty && !hasLoss ? likelyLives : .none
         path = context.path
         self.context = context
         self.checkpoints = checkpoints
@@ -65,6 +68,7 @@ package final class LogDirectory: Sendable {
     ///   - openFiles: how many files may have a descriptor at a time; a quarter of what the process
     ///     may have if not given.
     ///   - producerBytes: memory for what all logs remember of producers.
+    ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
     ///   - defaults: what logs are opened with until somebody claims them (`Log.isClaimed`).
     ///   - configuration: a topic's settings, where the caller knows them: they claim its logs.
     ///   - progress: called while logs are recovered, from several threads, one at a time.
@@ -72,7 +76,7 @@ package final class LogDirectory: Sendable {
     ///   backup that is not whole.
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
-        openFiles: Int? = nil, producerBytes: Int = .max,
+        openFiles: Int? = nil, producerBytes: Int = .max, keepsInventory: Bool = false,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
     ) throws(LogError) -> LogDirectory {
@@ -88,7 +92,8 @@ package final class LogDirectory: Sendable {
             lock = try files.lock(path + "/" + lockName)
             context = DirectoryContext(
                 world: world, path: path, volume: try files.volume(path),
-                descriptors: openFiles ?? files.descriptorLimit / 4, producerBytes: producerBytes)
+                descriptors: openFiles ?? files.descriptorLimit / 4, producerBytes: producerBytes,
+                inventory: keepsInventory ? LogInventory() : nil)
         } catch {
             throw .io(error)
         }
@@ -100,6 +105,7 @@ package final class LogDirectory: Sendable {
             try files.attributes(marker) != nil
         }
         let found = try FoundLog.list(context)
+        try context.inventory?.read(found, checkpoints.logStart, context)
         var report = RecoveryReport(wasCleanStop: isClean)
         report.logCount = found.count
         report.isNew = !hadOwner && found.isEmpty

@@ -159,5 +159,6 @@ struct DirectoryCheckpoints: Sendable {
         for file in [recoveryPoint, logStart, highWatermark, cleaner] {
             try file.forget(partitions, context)
         }
+        context.inventory?.forget(partitions)
     }
 }

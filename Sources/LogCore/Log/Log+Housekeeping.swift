@@ -51,6 +51,7 @@ extension Log {
             )
         }
         let due = context.world.clock.monotonic().adding(milliseconds: delay)
+        if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
         // A segment made for the log to go on in is on disk before the others go.
         try context.synchronizeNames(in: directory)
         for _ in 0..<count {

@@ -159,6 +159,7 @@ package final class Log: Sendable {
                 highWatermark: state.highWatermarkBefore, now: context.world.clock.wall())
             do throws(LogError) {
                 var contents = try loader.load(isSynced: isSynced, scanned: scanned)
+                try compareWithInventory(&contents, isLeftByKafka: loader.wasLeftByKafka)
                 if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
                     contents.epochs.find(begun.epoch, from: begun.start)
                 }
@@ -180,6 +181,7 @@ package final class Log: Sendable {
                         + "restore its files from a copy, or move its directory away to start "
                         + "with an empty log")
                 state.phase = .damaged(error, flushedUpTo: loader.flushedUpTo)
+                noteUnreadable()
                 throw error
             } catch {
                 logFailure(error, &state)

@@ -79,7 +79,7 @@ extension LogLoader {
 
     /// Whether Kafka was the log's last owner and did not stop cleanly: it keeps the indexes of the
     /// newest segment at their full size, the rest of them zeros.
-    private func isLeftByKafka(_ contents: LogContents) throws(LogError) -> Bool {
+    func isLeftByKafka(_ contents: LogContents) throws(LogError) -> Bool {
         let newest = contents.segments[contents.activeIndex]
         return try context.reading { () throws(FileError) in
             var sizes: [Int] = []

@@ -36,6 +36,8 @@ struct LogLoader {
     let now: Timestamp
     /// The files are as a clean stop left them; otherwise the log is recovered.
     private(set) var isTrusted = false
+    /// Kafka crashed with the log open. Only found out for a directory with an inventory.
+    private(set) var wasLeftByKafka = false
     /// What the next start is to take for flushed, where the log turns out to be damaged.
     var flushedUpTo: Offset?
     private(set) var findings: [RecoveryReport.Finding.Kind] = []
@@ -71,10 +73,12 @@ struct LogLoader {
             producers: ProducerTable(
                 limit: configuration.maximumProducers, memory: context.producerMemory))
         contents.snapshots = found.snapshots
-        let epochs = try readEpochs()
+        var epochs = try readEpochs()
+        if epochs?.latest ?? .none < context.inventory?[partition]?.epoch ?? .none { epochs = nil }
         contents.epochs = epochs ?? LeaderEpochs()
         contents.startOffset = max(plan.startOffset, contents.segments[0].baseOffset)
         if !configuration.toleratesLoss { try requireWhole(contents) }
+        if !plan.isClean, context.inventory != nil { wasLeftByKafka = try isLeftByKafka(contents) }
         if plan.isClean { isTrusted = try measure(&contents, found) }
         // After a crash also what the last owner made and did not sync. Recovery may remove a
         // transaction index.

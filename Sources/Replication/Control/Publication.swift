@@ -41,6 +41,7 @@ package final class Publication: Sendable {
         self.useSettings = useSettings
         let scope = partitions.control.scope
         retries = LoopBound(Retries(in: scope), on: scope.loop)
+        partitions.whenRefillIsDue { [weak self] in self?.retry() }
     }
 
     /// When it returns, requests see the image. On the publication lane.
@@ -108,7 +109,7 @@ package final class Publication: Sendable {
         let lacksRoom = partitions.view.now.replicas.problems.values.contains {
             if case .log(.io(let error)) = $0 { error.isNoSpace } else { false }
         }
-        guard lacksRoom else { return }
+        guard lacksRoom || partitions.awaitsRefill else { return }
         // A partition whose leader has no log is offline, so it does not wait for housekeeping.
         scope.execute { [self] in retryLater() }
     }

@@ -5,9 +5,9 @@ internal import ApusSettings
 internal import ApusWireProtocol
 internal import LogCore
 
-/// Keeps replicas out of the in-sync sets while their log directory cannot be written.
+/// Keeps replicas out of the in-sync sets while their log directory cannot be written, or their log is not whole.
 ///
-/// Input: the directories in trouble, and the newest metadata. Effects: fetching is paused, and the
+/// Input: the directories in trouble, the incomplete logs, and the newest metadata. Effects: fetching is paused, and the
 /// controller is asked to remove the replicas, which also moves their leadership. A replica that
 /// `MetadataImage.mayWithdraw` does not allow to leave goes on as usual. Once its directory is well,
 /// a replica fetches and rejoins like any follower.
@@ -35,7 +35,8 @@ package final class Withdrawals {
     private var troubled: [Int] = []
     private let grace: Alarm
     /// What the last requests were based on.
-    private var last: (offset: Offset, troubled: [Int], time: MonotonicTime)?
+    private var last:
+        (offset: Offset, troubled: [Int], incomplete: Set<TopicPartition>, time: MonotonicTime)?
 
     private var loop: any EventLoop { cluster.loop }
 
@@ -56,18 +57,20 @@ package final class Withdrawals {
     /// - Parameter troubled: indexes into `Storage.directories`.
     package func reconcile(troubled: [Int]) {
         self.troubled = troubled
-        if troubled.isEmpty {
+        let incomplete = storage.incompleteReplicas
+        if troubled.isEmpty, incomplete.isEmpty {
             if last.take() != nil { pause([]) }
             return
         }
         let image = cluster.newestImage
         if requestsInFlight > 0 { return }
         if let last, last.offset == image.provenance.offset, last.troubled == troubled,
+            last.incomplete == incomplete,
             loop.now < last.time.adding(milliseconds: Self.retryMilliseconds)
         {
             return
         }
-        last = (image.provenance.offset, troubled, loop.now)
+        last = (image.provenance.offset, troubled, incomplete, loop.now)
 
         let minimum = partitions.view.now.settings.topicDefaults.minInSyncReplicas
         var paused: Set<TopicPartition> = []
@@ -75,11 +78,12 @@ package final class Withdrawals {
         for topic in image.topicsByName {
             for partition in topic.partitions where partition.replicas.contains(node) {
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
-                guard isTroubled(id) else { continue }
+                let hasBadDisk = !troubled.isEmpty && isTroubled(id)
+                guard hasBadDisk || incomplete.contains(id) else { continue }
                 let leaves = image.mayWithdraw(
                     node, from: partition, of: topic.id, brokerMinimum: minimum)
                 if leaves { leaving.append((topic.id, partition)) }
-                if leaves || !partition.isr.contains(node) { paused.insert(id) }
+                if hasBadDisk, leaves || !partition.isr.contains(node) { paused.insert(id) }
             }
         }
         pause(paused)

@@ -185,6 +185,9 @@ final class ReplicaFetcher {
             case .throttled(let end): setDelayed(one, until: end)
             case .truncating:
                 setDelayed(one, until: now.adding(milliseconds: Self.delays.lowerBound))
+            case .incomplete:
+                one.phase = .busy
+                one.scope.schedule(after: 0) { [self] in resolveGaps(one) }
             case .generationEnded: one.phase = .stale
             }
         } catch {
@@ -195,6 +198,7 @@ final class ReplicaFetcher {
             case .io: setDelayed(one, until: now.adding(milliseconds: Self.delays.upperBound))
             default:
                 world.log(.error, "\(id) cannot follow its leader: \(error)")
+                if one.partition.currentLog.isDamaged { one.partition.requestRefill() }
                 one.phase = .stale
             }
         }
@@ -345,6 +349,14 @@ final class ReplicaFetcher {
                     try partition.restart(in: generation, at: start)
                 }
             }
+        }
+    }
+
+    /// A log with gaps is replaced, which ends the generation, unless the leader's log starts after them.
+    private func resolveGaps(_ one: Followed) {
+        listOffset(at: Self.earliest, one) { [self] start in
+            guard let start else { return backOff(one) }
+            if one.partition.resolveGaps(leaderStart: start) { resume(one, after: nil) }
         }
     }
 

@@ -18,6 +18,8 @@ extension Partition {
         case throttled(until: MonotonicTime)
         /// The leader must not count records that are about to go.
         case truncating
+        /// The log has gaps, so the replica must not catch up as it is.
+        case incomplete
         case generationEnded
     }
 
@@ -38,9 +40,11 @@ extension Partition {
             guard state.machine.phase == .following else { return .generationEnded }
             if let end = receivingThrottleEnd(&state) { return .throttled(until: end) }
             let log = state.log
+            let end = try log.logEndOffset
+            if !log.gaps.isEmpty { return .incomplete }
             return .ready(
                 LeaderSession.Position(
-                    topicID: topicID, epoch: generation.leaderEpoch, end: try log.logEndOffset,
+                    topicID: topicID, epoch: generation.leaderEpoch, end: end,
                     start: try log.logStartOffset, lastEpoch: try log.latestEpoch ?? .none))
         }
     }

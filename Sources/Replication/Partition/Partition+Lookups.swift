@@ -79,7 +79,8 @@ extension Partition {
             case -2, -4:
                 let start = try state.log.logStartOffset
                 return ListedOffset(
-                    offset: start, leaderEpoch: try state.log.leaderEpoch(of: start))
+                    offset: isReplica ? start : startBeforeLoss(start, &state),
+                    leaderEpoch: try state.log.leaderEpoch(of: start))
             default: return nil
             }
         } catch {

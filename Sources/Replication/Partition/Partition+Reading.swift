@@ -68,6 +68,11 @@ extension Partition {
     ) throws(Refusal) -> PartitionSlice {
         try withState { (state) throws(Refusal) in
             try admit(epoch, &state)
+            // Gaps are found when the log is opened. The read reports a log that cannot be.
+            if !state.machine.isLeading || state.machine.mustStartEpoch {
+                _ = try? state.log.logEndOffset
+            }
+            try requireNoGap(at: offset, &state)
             do throws(LogError) {
                 let committed = try highWatermark(&state)
                 switch isolation {
@@ -128,7 +133,8 @@ extension Partition {
                     maxBytes: maxBytes, minOneBatch: minOneBatch)
                 let committed = try highWatermark(&state)
                 return PartitionSlice(
-                    slice: slice, highWatermark: committed,
+                    slice: slice.claimingStart(startBeforeLoss(slice.logStartOffset, &state)),
+                    highWatermark: committed,
                     isSettled: offset == slice.logEndOffset && offset == committed
                         && state.machine.leadership.assignment.inSync.contains(follower.id))
             } catch {

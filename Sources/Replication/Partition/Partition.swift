@@ -21,6 +21,8 @@ package final class Partition: Sendable {
         var followers = Waiters()
         var commits = OffsetWaits<CommitWait>()
         var verifications = Verifications()
+        /// The log is to be replaced by an empty one.
+        var awaitsRefill = false
     }
 
     /// A producer that waits until its records are committed.
@@ -212,6 +214,7 @@ package final class Partition: Sendable {
         if new !== old { new.configuration = old.configuration }
         perform { state, wakeups in
             state.log = new
+            if new !== old { state.awaitsRefill = false }
             step(.moveEnded, &state, &wakeups)
             #if APUS_SABOTAGE
             if isSabotaged("verificationLostInMove") { state.verifications = Verifications() }

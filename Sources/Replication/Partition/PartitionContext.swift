@@ -13,6 +13,8 @@ final class PartitionContext: Sendable {
     let propose: @Sendable (Partition) -> Void
     /// Tells the operator of lost records.
     let warn: @Sendable (String) -> Void
+    /// Has logs that await a refill replaced. `Publication` sets it.
+    let whenRefillIsDue = Guarded<@Sendable () -> Void>({})
     /// Of records to followers.
     let sending = ReplicationThrottle()
     /// Of records from leaders.

@@ -117,10 +117,21 @@ package final class PartitionSet: Sendable {
     package func stop(_ done: @escaping @Sendable () -> Void = {}) { control.stop(done) }
 
     /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
-    /// anew that are damaged, where others have the records. Returns whether there were any.
+    /// anew that are damaged or have gaps, where others have the records. Returns whether there were any.
     func retry() -> Bool {
         let isRenewed = renewDamaged()
         return reopen() || isRenewed
+    }
+
+    /// Whether a replica has asked for an empty log, and has not got it yet.
+    var awaitsRefill: Bool {
+        storage.incompleteReplicas.sorted().contains {
+            (try? view.now.replica($0.topic, $0.partition.rawValue))?.awaitsRefill == true
+        }
+    }
+
+    func whenRefillIsDue(_ body: @escaping @Sendable () -> Void) {
+        context.whenRefillIsDue.withLock { $0 = body }
     }
 
     private func renewDamaged() -> Bool {
@@ -129,7 +140,7 @@ package final class PartitionSet: Sendable {
         for topic in now.image.topicsByName {
             for partition in now.partitions(of: topic.name) {
                 guard let partition, case let log = partition.currentLog,
-                    log.isDamaged || storage.directoryID(of: log) == nil,
+                    log.isDamaged || partition.awaitsRefill || storage.directoryID(of: log) == nil,
                     let image = now.image.partition(partition.id), canBeFilled(image)
                 else { continue }
                 replaceLog(of: partition) { storage.renew($0, now.settings) ?? $0 }

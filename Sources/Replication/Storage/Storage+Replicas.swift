@@ -189,7 +189,7 @@ extension Storage {
         }
     }
 
-    /// Sets a damaged log aside and makes an empty one in its place; nil where that fails.
+    /// Sets a damaged or incomplete log aside and makes an empty one in its place; nil where that fails.
     package func renew(_ damaged: Log, _ settings: BrokerConfiguration) -> Log? {
         let id = damaged.topicPartition
         // An earlier attempt may have set it aside, and found no room for another.
@@ -204,7 +204,7 @@ extension Storage {
                 world.log(
                     .warn,
                     "log \(id) is damaged, and is recreated from its leader; its old files "
-                        + "are kept in \(path): remove them")
+                        + "are kept in \(path): remove them once the replica is in sync")
             }
             return try home.createLog(
                 id, topicID: damaged.topicID, configuration: damaged.configuration)

@@ -21,6 +21,7 @@ package final class Storage: Sendable {
     package let incarnation: UUID128
     /// How long the broker has to wait for its slowest directory, as `DiskWatch` last measured it.
     package let diskWaitSeconds = Atomic<Int32>(0)
+    private let isLossNoted = Atomic(false)
     private let withheld = Guarded<[TopicID: Set<PartitionIndex>]>([:])
 
     package init(
@@ -47,6 +48,20 @@ package final class Storage: Sendable {
         withheld.withLock { $0[topicID]?.contains(partition) ?? false }
     }
 
+    /// A replica lacks records that it had, so no earlier life of the broker counts as having all. That holds
+    /// for the next start too, should this one end before it is registered.
+    package func noteLoss() {
+        isLossNoted.store(true, ordering: .relaxed)
+        for directory in directories { directory.beginAfterLoss(incarnation) }
+    }
+
+    package var hasLoss: Bool { isLossNoted.load(ordering: .relaxed) }
+
+    /// The replicas whose logs have gaps or cannot be opened. Takes no log's lock.
+    var incompleteReplicas: Set<TopicPartition> {
+        Set(directories.flatMap { $0.losses.filter(\.value.needsRefill).keys })
+    }
+
     /// Those that failed while they were in use.
     package var offlineDirectoryIDs: [UUID128] {
         zip(directories, directoryIDs).filter { $0.0.isOffline }.map(\.1)
@@ -55,8 +70,10 @@ package final class Storage: Sendable {
     /// The life of the broker that closed all directories cleanly; none where one of them was not, or has no say.
     package var lastBrokerEpoch: BrokerEpoch {
         let epochs = Set(directories.map(\.report.brokerEpoch))
-        guard unusableDirectories.isEmpty, epochs.count == 1 else { return .none }
-        return epochs.first ?? .none
+        guard unusableDirectories.isEmpty, !hasLoss, epochs.count == 1, let epoch = epochs.first,
+            directories.allSatisfy({ $0.lives.contains(epoch, incarnation) })
+        else { return .none }
+        return epoch
     }
 
     /// Whether the broker still has all that it had written when that life of it ended.
@@ -90,6 +107,10 @@ package final class Storage: Sendable {
             }
             // The followers of an idle partition would not ask for its new start.
             for id in trimmed { led(id)?.wakeAll() }
+            for id in directory.losses.keys.sorted()
+            where view.image.partition(id)?.replicas.count == 1 {
+                directory.log(id)?.acceptGaps()
+            }
             do throws(LogError) {
                 try directory.writeCheckpoints()
             } catch {

@@ -43,7 +43,7 @@ struct Registration: Sendable {
                 storage.recoverTransactions(image, configuration)
                 let known = image.broker(node)?.epoch ?? BrokerEpoch.none
                 assign(survey.request(from: node, known, ofLost: true), done) {
-                    register(survey, done) { epoch in
+                    register(done) { epoch in
                         assign(survey.request(from: node, epoch, ofLost: false), done) {
                             unfence(epoch, done) {
                                 survey.log(storage)
@@ -68,11 +68,9 @@ struct Registration: Sendable {
 
     /// - Parameter refused: since when another process seems to be this broker.
     private func register(
-        _ survey: ReplicaSurvey, _ done: @escaping Done, refused: MonotonicTime? = nil,
+        _ done: @escaping Done, refused: MonotonicTime? = nil,
         then next: @escaping @Sendable (BrokerEpoch) -> Void
     ) {
-        var request = request
-        if survey.hasLostCopy { request.previousBrokerEpoch = BrokerEpoch.none.rawValue }
         ask(request, done) { response in
             let code = ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
             switch code {
@@ -103,7 +101,7 @@ struct Registration: Sendable {
                 } else if refused == nil {
                     storage.world.log(.warn, "\(text); this one waits for the end of its session")
                 }
-                after(Self.successionPause) { register(survey, done, refused: since, then: next) }
+                after(Self.successionPause) { register(done, refused: since, then: next) }
             default: done(.failure(.metadata("the controller refused this broker: \(code)")))
             }
         }
@@ -178,7 +176,7 @@ struct Registration: Sendable {
         request.rack = configuration.rack
         request.logDirs = storage.partitionPlaces(configuration).map { storage.directoryIDs[$0] }
         let last = member.feed.image.broker(node).flatMap {
-            storage.hasAll(of: $0) ? $0.epoch : nil
+            storage.hasAll(of: $0) && !storage.hasLoss ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
         request.features = SupportedFeatures.all.map { .init($0) }

@@ -10,6 +10,9 @@ internal import LogCore
 /// cannot be in a directory that is missing: if the metadata assigns it to a directory that is there,
 /// or to none while all directories are there that the broker had before. Else it is offline.
 ///
+/// A replica counts only while its log is whole. If one that could be elected lacks records, the broker registers as
+/// after a power cut, which takes it out of the in-sync and eligible sets. Other logs are compared at their first use.
+///
 /// Below metadata.version 3.7-IV2 the metadata knows no directories. Then the broker's own file says
 /// which it had (`Storage.rememberedDirectories`), and replicas are offline for this broker alone.
 struct ReplicaSurvey {
@@ -20,9 +23,7 @@ struct ReplicaSurvey {
     private(set) var offline: [UUID128: [TopicPartition]] = [:]
     /// Replicas that have no log and begin empty, though nobody else is in sync who could fill them.
     private(set) var empty: [TopicPartition] = []
-    /// A log is gone whose records other brokers have: this one must not lead as if it had them.
-    private(set) var hasLostCopy = false
-    /// Of those that are offline: others are in sync, and fill a new log.
+    /// Of those that are offline: other brokers have replicas, and fill a new log.
     private var refilled: Set<TopicPartition> = []
 
     /// Before it returns, the storage knows for which replicas no log must be made.
@@ -61,7 +62,6 @@ struct ReplicaSurvey {
                     if partition.replicas.count > 1,
                         storage.directories.contains(where: { $0.missesRecords(of: id) })
                     {
-                        hasLostCopy = true
                         continue
                     }
                     // A log of another topic in its place is told when it makes way.
@@ -81,11 +81,41 @@ struct ReplicaSurvey {
             }
         }
         storage.withhold(withheld)
+        if Self.lacksRecords(storage, image, node: node) { storage.noteLoss() }
         if image.metadataVersion.recordsDirectories { return }
         assignments = [:]
         // One that is missing is forgotten when nobody misses a replica.
         let missed = offline.isEmpty ? [] : before
         try storage.remember(missed.union(storage.directoryIDs))
+    }
+
+    /// Whether a replica that has peers and could be elected lacks records that it had. Opens those logs.
+    private static func lacksRecords(
+        _ storage: Storage, _ image: MetadataImage, node: BrokerID
+    ) -> Bool {
+        // The broker joins no in-sync set after its stop, but an image from before the stop may not show them all.
+        let last = image.broker(node)
+        let isFinal = last?.isActive == false && last?.epoch == storage.lastBrokerEpoch
+        var found: [Log] = []
+        for topic in image.topicsByName {
+            for partition in topic.partitions
+            where partition.replicas.count > 1 && partition.replicas.contains(node) {
+                let electable = partition.isr + partition.eligibleLeaderReplicas
+                if isFinal, !electable.contains(node) { continue }
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                let own = storage.places(of: id, topic.id).compactMap {
+                    storage.directories[$0].log(id)
+                }
+                if own.isEmpty, storage.directories.contains(where: { $0.missesRecords(of: id) }) {
+                    return true
+                }
+                found += own
+            }
+        }
+        let logs = found
+        // A log that cannot be opened says why.
+        storage.world.background.concurrently(logs.count) { _ = try? logs[$0].logEndOffset }
+        return logs.contains { $0.loss != nil }
     }
 
     /// Tells the controller where the replicas lie; nil where it knows.

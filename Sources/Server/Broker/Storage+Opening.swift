@@ -122,6 +122,7 @@ private struct StorageOpening {
             // A quarter of the process' descriptors for logs, the rest for connections.
             openFiles: world.files.descriptorLimit / 4 / configuration.partitionDirectories.count,
             producerBytes: producerBytes / configuration.partitionDirectories.count,
+            keepsInventory: configuration.roles.contains(.broker),
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

@@ -1,0 +1,185 @@
+internal import ApusPrimitives
+internal import Synchronization
+
+/// What the logs of a broker's directory had, and what they were found to lack.
+///
+/// The file `apus-inventory` has a line for each log. While it exists, no segment has been deleted since the log start
+/// offsets were checkpointed: retention removes it first, which needs no room on a full disk, and the next checkpoint
+/// writes it again. A log that it does not describe is taken as it is.
+///
+/// Kafka and earlier releases leave the file alone, so it may be out of date. They drop a log from
+/// `log-start-offset-checkpoint` if it starts with its first segment, and a line without that entry does not count.
+///
+/// Inputs: the file, each opening of a log, and each checkpoint. Callable from any thread.
+final class LogInventory: Sendable {
+    struct Entry: Sendable, Equatable {
+        /// The log had every record from here on, except those that compaction removed.
+        var start: Offset
+        /// From here on, each segment began where the one before it ended.
+        var gaplessFrom: Offset
+        /// Of the closed segments when that was last known. While it is the same, they need not be read.
+        var fingerprint: Int64
+        /// Of the last flushed record. A leader epoch checkpoint that ends earlier is an old copy.
+        var epoch = LeaderEpoch.none
+
+        static let noFingerprint: Int64 = -1
+    }
+
+    private struct State {
+        var entries: [TopicPartition: Entry] = [:]
+        /// Logs that the file names without describing them.
+        var undescribed: Set<TopicPartition> = []
+        /// The file was read, so a log that it does not name is younger than it.
+        var namesAll = false
+        var losses: [TopicPartition: LogLoss] = [:]
+    }
+
+    private struct Stored {
+        /// nil if the file is absent or unreadable.
+        var content: Bytes?
+        var exists = false
+        var withdrawals = 0
+    }
+
+    static let fileName = "apus-inventory"
+
+    private let state = Mutex(State())
+    private let stored = Guarded(Stored(), rank: .checkpoint)
+    /// Spares readers the lock.
+    private let hasGaps = Atomic(false)
+
+    /// The metadata log has stricter rules of its own.
+    static func covers(_ partition: TopicPartition) -> Bool {
+        partition.topic != "__cluster_metadata"
+    }
+
+    // MARK: The file
+
+    /// Reads the file, before any log is opened. A directory without logs gets an empty one.
+    func read(
+        _ found: [FoundLog], _ starts: OffsetCheckpointFile, _ context: DirectoryContext
+    ) throws(LogError) {
+        let path = context.path + "/" + Self.fileName
+        var read = State()
+        var file = Stored(exists: true)
+        do throws(LogError) {
+            file.content = try context.readSmallFile(path)
+            if let content = file.content {
+                read = try Self.decode(content, file: path, starts)
+            } else {
+                let isNew = !found.contains { Self.covers($0.partition) }
+                file.exists = isNew && (try? context.world.files.open(path, .replace)) != nil
+            }
+        } catch .corrupt {
+            context.world.log(.warn, "\(path) is damaged: the logs are taken as they are")
+        }
+        state.withLock { [read] in $0 = read }
+        stored.withLock { [file] in $0 = file }
+    }
+
+    private static func decode(
+        _ bytes: Bytes, file: String, _ starts: OffsetCheckpointFile
+    ) throws(LogError) -> State {
+        var state = State(namesAll: true)
+        for fields in try CheckpointText.decode(bytes, fields: 6, file: file) {
+            let numbers = fields.dropFirst(2).compactMap { Int64($0) }
+            guard let index = Int32(fields[1]), numbers.count == 4 else {
+                throw .corrupt(file: file, position: 0, reason: "numbers expected")
+            }
+            let id = TopicPartition(topic: String(fields[0]), partition: PartitionIndex(index))
+            guard let start = starts[id], numbers[0] >= 0, numbers[1] >= 0 else {
+                state.undescribed.insert(id)
+                continue
+            }
+            state.entries[id] = Entry(
+                start: max(start, Offset(numbers[0])), gaplessFrom: Offset(numbers[1]),
+                fingerprint: numbers[2], epoch: LeaderEpoch(Int32(clamping: numbers[3])))
+        }
+        return state
+    }
+
+    /// Removes the file durably. Call it after a log's start has moved, and before the segments below it are deleted.
+    func withdraw(_ context: DirectoryContext) throws(LogError) {
+        try stored.withLock { (stored) throws(LogError) in
+            stored.withdrawals += 1
+            guard stored.exists else { return }
+            try context.committing { () throws(FileError) in
+                try context.files.removeIfPresent([context.path + "/" + Self.fileName])
+            }
+            try context.synchronizeNames(in: context.path)
+            (stored.content, stored.exists) = (nil, false)
+        }
+    }
+
+    /// Writes the file after `checkpointStarts`, unless segments were deleted meanwhile. It returns the logs.
+    func write(
+        _ context: DirectoryContext, after checkpointStarts: () throws(LogError) -> [TopicPartition]
+    ) throws(LogError) {
+        let withdrawals = stored.withLock { $0.withdrawals }
+        let ids = try checkpointStarts().filter(Self.covers).sorted()
+        let entries = state.withLock { $0.entries }
+        let content = CheckpointText.encode(
+            ids.map { id in
+                let numbers = entries[id].map {
+                    "\($0.start) \($0.gaplessFrom) \($0.fingerprint) \($0.epoch)"
+                }
+                return "\(id.topic) \(id.partition) \(numbers ?? "-1 -1 -1 -1")"
+            })
+        try stored.withLock { (stored) throws(LogError) in
+            guard stored.withdrawals == withdrawals, stored.content != content else { return }
+            // Without a sync of the directory: the old file, or none, is true as well.
+            try context.writingIfRoom("the inventory of \(context.path)") { () throws(FileError) in
+                try context.files.replace(context.path + "/" + Self.fileName, with: content)
+                (stored.content, stored.exists) = (content, true)
+            }
+        }
+    }
+
+    // MARK: Single logs
+
+    subscript(partition: TopicPartition) -> Entry? { state.withLock { $0.entries[partition] } }
+
+    /// What a log must still have; nil if nobody knows.
+    func expectation(of partition: TopicPartition, _ plan: OpeningPlan) -> Entry? {
+        state.withLock { state in
+            if let entry = state.entries[partition] { return entry }
+            // No checkpoint has seen it, so it was created here and has lost no segment to retention.
+            guard state.namesAll, !state.undescribed.contains(partition), plan.flushedUpTo == nil
+            else { return nil }
+            return Entry(
+                start: plan.startOffset, gaplessFrom: .zero, fingerprint: Entry.noFingerprint)
+        }
+    }
+
+    /// Changes what is known of a log, in one step.
+    func update(_ partition: TopicPartition, _ change: (inout Entry?, inout LogLoss) -> Void) {
+        state.withLock { state in
+            let before = state.losses[partition] ?? LogLoss()
+            var loss = before
+            change(&state.entries[partition], &loss)
+            if loss == before { return }
+            state.losses[partition] = loss == LogLoss() ? nil : loss
+            let any = !loss.gaps.isEmpty || state.losses.values.contains { !$0.gaps.isEmpty }
+            hasGaps.store(any, ordering: .relaxed)
+        }
+    }
+
+    /// For logs that take the names of earlier ones.
+    func forget(_ partitions: [TopicPartition]) {
+        for id in partitions { update(id) { entry, loss in (entry, loss) = (nil, LogLoss()) } }
+    }
+
+    /// Those of deleted logs may be among them.
+    var losses: [TopicPartition: LogLoss] { state.withLock { $0.losses } }
+
+    func loss(of partition: TopicPartition) -> LogLoss? { state.withLock { $0.losses[partition] } }
+
+    func gaps(of partition: TopicPartition) -> [Range<Offset>] {
+        hasGaps.load(ordering: .relaxed) ? loss(of: partition)?.gaps ?? [] : []
+    }
+
+    /// Whether the file describes a log that `isPresent` does not know.
+    func missesLog(_ isPresent: (TopicPartition) -> Bool) -> Bool {
+        !state.withLock { $0.entries.keys }.allSatisfy(isPresent)
+    }
+}

@@ -1,0 +1,48 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+internal import LogCore
+
+/// What a replica does while its log has gaps, where it had records (`Log.gaps`).
+///
+/// - As a follower it does not fetch, so it cannot join the in-sync set. Its log is replaced by an empty one,
+///   unless the leader lacks those records too.
+/// - It leads only if no whole replica can, and hands over once others are in sync (`Withdrawals`). Until then it
+///   keeps consumers from skipping a gap, and followers from deleting what it lacks.
+/// - A sole replica serves what it has.
+extension Partition {
+    /// Those that another replica may be able to fill.
+    func gaps(_ state: inout State) -> [Range<Offset>] {
+        state.machine.leadership.assignment.replicas.count > 1 ? state.log.gaps : []
+    }
+
+    /// Has a consumer retry where another replica may have records that this one has lost.
+    func requireNoGap(at offset: Offset, _ state: inout State) throws(Refusal) {
+        guard gaps(&state).contains(where: { $0.contains(offset) }) else { return }
+        throw Refusal(.kafkaStorageError, "this replica of \(id) has lost offset \(offset)")
+    }
+
+    /// Where the log would start if it had lost nothing.
+    func startBeforeLoss(_ start: Offset, _ state: inout State) -> Offset {
+        guard let gap = gaps(&state).first, gap.upperBound == start else { return start }
+        return gap.lowerBound
+    }
+
+    /// Decides what becomes of a follower's gaps. Returns whether it may fetch now.
+    func resolveGaps(leaderStart: Offset) -> Bool {
+        let log = currentLog
+        guard log.gaps.allSatisfy({ $0.upperBound <= leaderStart }) else {
+            requestRefill()
+            return false
+        }
+        log.acceptGaps()
+        return true
+    }
+
+    /// Has the log replaced by an empty one, as soon as the metadata allows it.
+    func requestRefill() {
+        let wasRequested = withState { exchange(&$0.awaitsRefill, with: true) }
+        if !wasRequested { context.whenRefillIsDue.withLock { $0 }() }
+    }
+
+    var awaitsRefill: Bool { withState { $0.awaitsRefill } }
+}
