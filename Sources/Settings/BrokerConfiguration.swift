@@ -305,3 +305,8 @@ package struct BrokerAddresses: Sendable {
 
     static let loopback: Set<String> = ["localhost", "127.0.0.1", "::1"]
 }
+
+extension BrokerConfiguration {
+    /// Whether the operator has given the setting a value, even the default one.
+    package func isSet(_ key: String) -> Bool { layers.inOrder.contains { $0.values[key] != nil } }
+}

@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Creates topics on first use: those that a client asked about (`auto.create.topics.enable`), and
@@ -27,7 +28,7 @@ struct TopicCreation: Sendable {
                 own.topics.append(topic.creation(brokers: live))
                 continue
             }
-            ordinary.topics.append(Self.withDefaults(name))
+            ordinary.topics.append(withDefaults(name))
         }
         send(own, for: nil) { [ordinary] failures in
             send(ordinary, for: client) { done(failures.merging($0) { first, _ in first }) }
@@ -38,13 +39,20 @@ struct TopicCreation: Sendable {
     func create(
         _ name: String, settings: [(String, String)], done: @escaping @Sendable (Refusal?) -> Void
     ) {
-        var topic = Self.withDefaults(name)
+        var topic = withDefaults(name)
         topic.configs = settings.messages { ($0.name, $0.value) = ($1.0, $1.1) }
         send(.with { $0.topics = [topic] }, for: nil) { done($0[name]) }
     }
 
-    private static func withDefaults(_ name: String) -> CreateTopicsRequest.CreatableTopic {
-        .with { ($0.name, $0.numPartitions, $0.replicationFactor) = (name, -1, -1) }
+    /// As in Kafka, the controller's defaults count only where this broker sets none.
+    private func withDefaults(_ name: String) -> CreateTopicsRequest.CreatableTopic {
+        let settings = view.now.settings
+        var topic = CreateTopicsRequest.CreatableTopic()
+        topic.name = name
+        topic.numPartitions = settings.isSet("num.partitions") ? settings.defaultPartitions : -1
+        topic.replicationFactor =
+            settings.isSet("default.replication.factor") ? settings.defaultReplicationFactor : -1
+        return topic
     }
 
     private func send(

@@ -29,7 +29,6 @@ extension BrokerConfiguration {
     /// nil if only the end of its session moves a silent broker's partitions.
     private var silenceTimeout: Int64? {
         let name = "broker.silence.timeout.ms"
-        func isSet(_ key: String) -> Bool { layers.inOrder.contains { $0.values[key] != nil } }
         // An operator who has chosen a session timeout has said how long to wait for a broker.
         guard canHavePeers, isSet(name) || !isSet("broker.session.timeout.ms") else { return nil }
         return layers.values.int64(name)
