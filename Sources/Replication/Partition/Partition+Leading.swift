@@ -76,7 +76,10 @@ extension Partition {
     ) throws(Refusal) -> AppendResult {
         let result = try perform { (state, wakeups) throws(Refusal) in
             try check(terms, &state)
+            let hasRefused = !state.refused.isEmpty
+            if hasRefused { try requireOrder(of: batches, &state) }
             let result = try append(batches, acks: acks, now: now, &state, &wakeups)
+            if hasRefused { noteAccepted(batches, &state) }
             // A repeated batch may belong to the previous transaction.
             if !result.duplicate { state.verifications.note(terms.transaction) }
             return result

@@ -20,6 +20,8 @@ package final class Partition: Sendable {
         /// They wait for the log's end.
         var followers = Waiters()
         var commits = OffsetWaits<CommitWait>()
+        var refused = RefusedBatches()
+        var confirmations = Confirmations()
         var verifications = Verifications()
         /// The log is to be replaced by an empty one.
         var awaitsRefill = false

@@ -1,8 +1,13 @@
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusWireProtocol
 
 /// What the partitions of a broker share.
 final class PartitionContext: Sendable {
+    typealias AlterPartition =
+        @Sendable (AlterPartitionRequest, @escaping @Sendable (AlterPartitionResponse?) -> Void) ->
+        Void
+
     let node: BrokerID
     let clock: any Clock
     /// `replica.lag.time.max.ms`
@@ -11,6 +16,8 @@ final class PartitionContext: Sendable {
     let life: @Sendable (BrokerID) -> BrokerIncarnation?
     /// Has the partition's `openProposal` sent to the controller.
     let propose: @Sendable (Partition) -> Void
+    /// Sends a request to the controller in this broker's name. The completion gets nil if there is no response.
+    let alterPartition: AlterPartition
     /// Tells the operator of lost records.
     let warn: @Sendable (String) -> Void
     /// Has logs that await a refill replaced. `Publication` sets it.
@@ -28,6 +35,7 @@ final class PartitionContext: Sendable {
         node: BrokerID, clock: any Clock, maxLag: Int64,
         life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
         propose: @escaping @Sendable (Partition) -> Void,
+        alterPartition: @escaping AlterPartition = { $1(nil) },
         warn: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.node = node
@@ -35,6 +43,7 @@ final class PartitionContext: Sendable {
         self.maxLag = maxLag
         self.life = life
         self.propose = propose
+        self.alterPartition = alterPartition
         self.warn = warn
     }
 

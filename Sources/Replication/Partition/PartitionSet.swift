@@ -1,7 +1,9 @@
 internal import ApusMetadata
+internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
+internal import ApusWireProtocol
 internal import LogCore
 
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
@@ -42,8 +44,15 @@ package final class PartitionSet: Sendable {
             node: node, epoch: epoch, cluster: cluster, view: view, network: network, world: world)
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
-            life: { cluster.life(of: $0) }, propose: control.propose, warn: { world.log(.warn, $0) }
-        )
+            life: { cluster.life(of: $0) }, propose: control.propose,
+            alterPartition: { request, done in
+                var request = request
+                (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
+                // The completion takes a partition's lock, which the control loop must not.
+                cluster.send(request) { result in
+                    network.loops[0].execute { done(try? result.get()) }
+                }
+            }, warn: { world.log(.warn, $0) })
     }
 
     /// Publishes a view of `image`. When it returns, requests see it.

@@ -209,8 +209,9 @@ final class ProduceHandler: Sendable {
 
     /// `flush.messages` is reached by records whose producer wants no answer.
     private func flush(_ wait: ParkedProduce.Wait) {
+        guard case .acknowledgement(let appended) = wait.kind else { return }
         let log = world.log
-        wait.partition.whenOnDisk(wait.appended) { refusal in
+        wait.partition.whenOnDisk(appended) { refusal in
             if let refusal { log(.warn, "flush of \(wait.partition.id): \(refusal.message)") }
         }
     }

@@ -17,9 +17,27 @@ internal import LogCore
 final class ParkedProduce: Sendable {
     /// A partition that is waited for.
     struct Wait: Sendable {
+        enum Kind: Sendable {
+            case acknowledgement(AppendResult)
+            /// Nothing was appended, for a reason that holds only if the leader epoch is not over.
+            case confirmation(Refusal, LeaderEpoch)
+        }
+
         let place: ProduceProofs.Place
         let partition: Partition
-        let appended: AppendResult
+        let kind: Kind
+
+        /// As `Partition.whenAcknowledged`.
+        func whenOver(
+            while isWanted: (@Sendable () -> Bool)? = nil,
+            _ done: @escaping @Sendable (Refusal?) -> Void
+        ) {
+            switch kind {
+            case .acknowledgement(let appended):
+                partition.whenAcknowledged(appended, while: isWanted, done)
+            case .confirmation(let refusal, let epoch): partition.confirm(refusal, in: epoch, done)
+            }
+        }
     }
 
     private struct Waiting: Sendable {
@@ -60,9 +78,7 @@ final class ParkedProduce: Sendable {
         guard let call = started else { return }
         let isWanted: @Sendable () -> Bool = { [self] in waiting.withLock { $0 != nil } }
         for (number, wait) in waits.enumerated() {
-            wait.partition.whenAcknowledged(wait.appended, while: isWanted) { [self] in
-                finish(number, $0)
-            }
+            wait.whenOver(while: isWanted) { [self] in finish(number, $0) }
         }
         if call.connection.isClosed { return answer() }
         let bytes = call.requestBytes + AbandonedRequests.overhead * waits.count

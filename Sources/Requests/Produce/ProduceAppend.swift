@@ -81,7 +81,9 @@ extension ProduceAppend {
                     else { return false }
                 } catch {
                     partition?.meter?.count(.failedProduces)
-                    refuse(name, index, error, world.log)
+                    let replica = replicas.indices.contains(Int(index)) ? replicas[Int(index)] : nil
+                    refuse(records, to: replica, index, error)
+                    world.log(.debug, "produce to \(name)-\(index) refused: \(error.message)")
                 }
                 partition?.meter?.count(.produces)
                 next.part += 1
@@ -114,18 +116,31 @@ extension ProduceAppend {
             logStartOffset: result.logStartOffset)
         if result.isFlushDue || result.awaitsReplicas {
             if waits.isEmpty { waits.reserveCapacity(min(request.batchCount, 64)) }
-            waits.append(.init(place: next, partition: partition, appended: result))
+            waits.append(.init(place: next, partition: partition, kind: .acknowledgement(result)))
         }
         return true
     }
 
+    /// - Parameter replica: this broker's, whether it leads or not.
     @inline(never) private mutating func refuse(
-        _ topic: String, _ index: Int32, _ refusal: Refusal, _ log: any LogSink
+        _ records: Bytes, to replica: Partition?, _ index: Int32, _ refusal: Refusal
     ) {
-        failures.append(Failure(place: next, refusal: refusal))
         response.add(
             partition: index, baseOffset: .none, logAppendTime: .none, logStartOffset: .none)
-        log(.debug, "produce to \(topic)-\(index) refused: \(refusal.message)")
+        var refusal = refusal
+        if refusal.code != .outOfOrderSequenceNumber {
+            replica?.noteRefusal(of: records, refusal)
+        } else if let earlier = replica?.earlierRefusal(before: records) {
+            refusal = earlier
+        } else if let replica, request.acks != 0, cluster.image.brokers.count > 1,
+            // The partition had this epoch, or a later one, when it refused.
+            let epoch = cluster.image.partition(replica.id)?.leaderEpoch
+        {
+            waits.append(
+                .init(place: next, partition: replica, kind: .confirmation(refusal, epoch)))
+            return
+        }
+        failures.append(Failure(place: next, refusal: refusal))
     }
 }
 

@@ -175,6 +175,6 @@ struct DeadLetters: Sendable {
             .background, contentLimit: cluster.settings.maxRequestBytes, pool: DecompressionPool())
         _ = append.run(&budget, in: world, &memo)
         guard let wait = append.waits.first else { return done(append.refused) }
-        wait.partition.whenAcknowledged(wait.appended, done)
+        wait.whenOver(done)
     }
 }

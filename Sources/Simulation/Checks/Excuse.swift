@@ -19,7 +19,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case duplicateOrReordered
 
     // Leaders and coordinators that were replaced
-    case deposedLeaderRefusesSequence
     case deposedLeaderOutOfRange
     case deposedLeaderRedelivers
     case deposedCoordinatorOffset
@@ -61,8 +60,6 @@ package enum Excuse: String, CaseIterable, Sendable {
         case .unservedPartition: "a retriable error for a partition that has not been served yet"
         case .forgottenBatches: "a retry is refused after a restart or after it was overtaken"
         case .duplicateOrReordered: "the records of such a retry are duplicated or out of order"
-        case .deposedLeaderRefusesSequence:
-            "a deposed leader refuses a sequence, which a real client would not retry"
         case .deposedLeaderOutOfRange: "a deposed leader says that an offset is out of range"
         case .deposedLeaderRedelivers: "a deposed leader delivers a finished record again"
         case .deposedCoordinatorOffset: "a replaced coordinator returns an older offset"

@@ -107,16 +107,9 @@ final class ClusterProducer: @unchecked Sendable {
         let (era, standing) = (history.era, standing)
         let leader = link.known[partition]?.leader ?? -1
         let holders = BatchHolders(among: nodes, leader: leader)
-        let isDeposed = link.isDeposed(leader, asLeaderOf: partition)
         link.askLeader(of: partition, request, version: 12) { [weak self] result in
             let response = try? result.get().responses.first?.partitionResponses.first
             self?.trace(batch, sentTo: leader, response)
-            // A deposed leader lacks what its successors accepted: see docs/limits.md.
-            if isDeposed, response?.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue {
-                self?.scene.judge.excuse(.deposedLeaderRefusesSequence)
-                self?.repeatLater()
-                return
-            }
             self?.answered(batch, response, era, standing, holders)
         }
     }
