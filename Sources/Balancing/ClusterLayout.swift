@@ -15,7 +15,7 @@ package struct ClusterLayout: Sendable {
         package let id: BrokerID
         package var rack: String?
         package var state: State
-        /// What its disks have free. Limits the moves that restore a partition's replicas.
+        /// What its disks can take before they count as full. Limits the moves that restore a partition's replicas.
         package var freeBytes = Int64.max
         /// Limits all other moves to it.
         package var spareBytes = Int64.max

@@ -136,6 +136,20 @@ private struct BalancedCluster {
         #expect(round.moves.isEmpty && round.obstacles.first?.hasSuffix("add a broker") == true)
     }
 
+    @Test("replacements fill no disk beyond the limit")
+    func replacementLimit() throws {
+        var cluster = try BalancedCluster()
+        try cluster.scenario.start(broker: 3)
+        try cluster.scenario.fence(broker: 0)
+        // A partition is 2 % of a disk.
+        cluster.percentUsed[3] = 84
+        try cluster.round()
+        let round = try cluster.round(after: 60)
+        #expect(round.moves.isEmpty && round.obstacles.first?.hasSuffix("add a broker") == true)
+        cluster.percentUsed[3] = 82
+        #expect(try cluster.round().moves.count == 1)
+    }
+
     @Test("a move to a broker that is gone for good gets another target")
     func deadTarget() throws {
         var cluster = try BalancedCluster()

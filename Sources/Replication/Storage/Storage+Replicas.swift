@@ -84,19 +84,32 @@ extension Storage {
     private struct Choice {
         let places: [Int]
         let cordoned: [Int]
+        /// Of each directory: 0 if it has room, 1 if it is over 90 % full, 2 if it is full.
+        var crowding: [Int] = []
+    }
+
+    /// Asks the file system.
+    private func crowding(of directory: LogDirectory) -> Int {
+        guard !directory.isOffline, !directory.isFull,
+            let (total, free) = try? world.files.capacity(directory.path)
+        else { return 2 }
+        return free < total / 100 ? 2 : free < total / 10 ? 1 : 0
     }
 
     /// The logs of replicas, in their order. Those that are not there are made: in the directory that
-    /// the replica is assigned to, or else in the one that holds fewest. Does file work.
+    /// the replica is assigned to, or else in the one that holds fewest among those with room. Does file work.
     ///
     /// Cordoned directories get no new logs as long as there are others.
     func openLogs(
         of replicas: [Replica], _ settings: BrokerConfiguration
     ) -> [Result<Log, ReplicaProblem>] {
         if replicas.isEmpty { return [] }
-        let choice = Choice(
+        var choice = Choice(
             places: partitionPlaces(settings), cordoned: cordonedPlaces(settings))
-        createTogether(replicas.filter { log(of: $0) == nil }, choice)
+        let missing = replicas.filter { log(of: $0) == nil }
+        let hasChoice = choice.places.count > 1 && !missing.isEmpty
+        choice.crowding = directories.map { hasChoice ? crowding(of: $0) : 0 }
+        createTogether(missing, choice)
         return replicas.map { replica in
             Result { () throws(ReplicaProblem) in try openLog(of: replica, choice) }
         }
@@ -157,7 +170,9 @@ extension Storage {
         guard replica.canBeFilled || isFree && !isWithheld else { throw .directoryMissing }
         let online = choice.places.filter { !directories[$0].isOffline }
         let open = online.filter { !choice.cordoned.contains($0) }
-        return (open.isEmpty ? online : open).min { counts[$0] < counts[$1] } ?? 0
+        return (open.isEmpty ? online : open).min {
+            (choice.crowding[$0], counts[$0]) < (choice.crowding[$1], counts[$1])
+        } ?? 0
     }
 
     /// Makes new logs, each directory's together, so that a thousand partitions do not wait for

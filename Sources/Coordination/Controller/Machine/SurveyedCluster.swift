@@ -78,13 +78,13 @@ struct SurveyedCluster {
             incoming = min(incoming + (sizes[id] ?? 0) - copied, 1 << 61)
         }
         for disk in reports {
-            guard let free = disk.capacity?.free,
+            guard let room = disk.bytes(untilPercent: diskPercent),
                 let spare = disk.bytes(untilPercent: diskPercent - Self.fillMargin),
                 let relieved = disk.bytes(untilPercent: diskPercent - Self.reliefMargin)
             else { continue }
-            broker.freeBytes = min(broker.freeBytes, free - incoming)
+            broker.freeBytes = min(broker.freeBytes, room - incoming)
             broker.spareBytes = min(broker.spareBytes, spare - incoming)
-            if disk.bytes(untilPercent: diskPercent) ?? 0 < 0 {
+            if room < 0 {
                 broker.fullDisks.append(
                     .init(excessBytes: -relieved, partitions: Set(disk.sizes.keys)))
             }
