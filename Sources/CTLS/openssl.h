@@ -13,6 +13,7 @@
     F(void, SSL_CTX_free, (void *)) \
     F(long, SSL_CTX_ctrl, (void *, int, long, void *)) \
     F(int, SSL_CTX_use_certificate, (void *, void *)) \
+    F(void *, SSL_CTX_get0_certificate, (const void *)) \
     F(int, SSL_CTX_use_PrivateKey, (void *, void *)) \
     F(void, SSL_CTX_set_verify, (void *, int, void *)) \
     F(void *, SSL_CTX_get_cert_store, (const void *)) \

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 static struct openssl ssl;
 static const char *load_problem;
@@ -200,6 +201,13 @@ void *apus_tls_make_context(
 }
 
 void apus_tls_free_context(void *context) { ssl.SSL_CTX_free(context); }
+
+long long apus_tls_certificate_end(const void *context) {
+    const void *certificate = ssl.SSL_CTX_get0_certificate(context);
+    struct tm date;
+    if (!certificate || ssl.ASN1_TIME_to_tm(ssl.X509_get0_notAfter(certificate), &date) != 1) return -1;
+    return timegm(&date);
+}
 
 // MARK: Sessions
 

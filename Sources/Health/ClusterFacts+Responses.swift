@@ -34,6 +34,7 @@ extension ClusterFacts {
 
     package mutating func addDirectories(_ response: DescribeLogDirsResponse, of broker: BrokerID) {
         if response.errorCode != 0 { uncheckedBrokers.append(broker) }
+        troubles.append((broker, response.troubles))
         for result in response.results {
             var directory = Directory(result.logDir, of: broker)
             directory.isOffline = result.errorCode != 0

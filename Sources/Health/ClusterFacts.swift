@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusWireProtocol
 
 /// What a cluster says about itself at one moment, as far as the user may see it.
 package struct ClusterFacts: Sendable {
@@ -46,6 +47,7 @@ package struct ClusterFacts: Sendable {
     /// Brokers whose log directories the user may not describe.
     package var uncheckedBrokers: [BrokerID] = []
     package var directories: [Directory] = []
+    package var troubles: [(broker: BrokerID, troubles: [BrokerTrouble])] = []
     /// Partitions of the group and transaction coordinators that their leaders have not loaded.
     package var unloaded: [(broker: BrokerID, partition: TopicPartition)] = []
     /// How far each broker's clock is ahead of the asker's, in milliseconds.
@@ -70,8 +72,9 @@ package struct ClusterFacts: Sendable {
     /// Causes come before their effects, and problems before warnings.
     package var findings: [Finding] {
         var found = controllerFindings + coordinatorFindings + brokerFindings + directoryFindings
-        found += clockFindings
+        found += troubleFindings + clockFindings
         found += offline.findings("no leader", "without a leader")
+        found += minimumFindings
         found += underReplicated.findings("under-replicated", "under-replicated")
         return found.filter { $0.severity == .problem } + found.filter { $0.severity == .warning }
     }

@@ -20,15 +20,16 @@ extension ClusterFixture {
     }
 
     /// Runs `apus` against whoever listens at a port.
+    ///
+    /// - Parameter timeout: long by default, because other tests may keep all threads busy.
     func run(
-        _ words: [String], at port: some BinaryInteger
+        _ words: [String], at port: some BinaryInteger, timeout: String = "10m"
     ) async -> (code: ExitCode, output: String, errors: String) {
         let shell = Shell(
             files: PosixFileSystem(), input: Input(.memory([])), output: Output(.memory),
             errors: Output(.memory), workingDirectory: "/")
-        // Other tests may keep all threads busy for long.
         let address = [
-            "--timeout", "10m", "--bootstrap-server", "127.0.0.1:\(port)",
+            "--timeout", timeout, "--bootstrap-server", "127.0.0.1:\(port)",
         ]
         let code = await Apus.run(words + address, shell)
         return (code, shell.output.contents.text ?? "", shell.errors.contents.text ?? "")

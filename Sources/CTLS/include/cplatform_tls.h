@@ -64,6 +64,8 @@ struct apus_tls_settings {
 void *apus_tls_make_context(
     const struct apus_tls_settings *settings, char *problem, size_t problem_size);
 void apus_tls_free_context(void *context);
+// When the certificate that the context shows expires, in seconds since 1970; -1 if it shows none.
+long long apus_tls_certificate_end(const void *context);
 
 // TLS over a connected, non-blocking socket, which stays the caller's: as the server, or as its client. `host`
 // is the server's name or address. Its certificate has to have it, unless `checks_host` is 0. NULL where there

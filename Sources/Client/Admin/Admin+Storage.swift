@@ -1,5 +1,5 @@
 package import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// One log directory of one broker.
 package struct LogDirectoryUse: Sendable {
@@ -10,16 +10,30 @@ package struct LogDirectoryUse: Sendable {
     package let freeBytes: Int64?
     /// The bytes of each replica in it.
     package let sizes: [TopicPartition: Int64]
-    /// Directories in it with committed records that a replica had to truncate.
-    package var truncatedTails: [String] = []
-    /// The size of its disk; nil if the broker does not tell.
-    package var totalBytes: Int64?
+}
+
+/// What one broker says of its log directories and of itself.
+package struct StorageReport: Sendable {
+    package let broker: BrokerID
+    package let response: DescribeLogDirsResponse
+
+    package var directories: [LogDirectoryUse] {
+        response.results.map { LogDirectoryUse($0, of: broker) }
+    }
 }
 
 extension Admin {
     /// The log directories of all brokers, and why some could not be asked.
     package func logDirectories() async throws -> (
         elements: [LogDirectoryUse], failures: [ClientError]
+    ) {
+        let (reports, failures) = try await storageReports()
+        return (reports.flatMap(\.directories), failures)
+    }
+
+    /// As `logDirectories`, by broker.
+    package func storageReports() async throws -> (
+        elements: [StorageReport], failures: [ClientError]
     ) {
         let deadline = deadline
         return try await askBrokers { share in
@@ -28,7 +42,7 @@ extension Admin {
             let response = try await share.connection.call(request, by: deadline)
             try ClientError.check(
                 response.errorCode, "the log directories of broker \(share.broker)")
-            return .success(response.results.map { LogDirectoryUse($0, of: share.broker) })
+            return .success([StorageReport(broker: share.broker, response: response)])
         }
     }
 
@@ -76,8 +90,6 @@ extension LogDirectoryUse {
         }
         self.init(
             broker: broker, path: result.logDir, isOffline: result.errorCode != 0,
-            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes,
-            truncatedTails: result.truncatedTails,
-            totalBytes: result.totalBytes < 0 ? nil : result.totalBytes)
+            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes)
     }
 }

@@ -19,6 +19,7 @@ final class DirectoryContext: Sendable {
     let producerMemory: MemoryAllowance
     /// A write failed for lack of space, and no probe has found room since.
     let isFull = Atomic<Bool>(false)
+    let recentFailures = Mutex(RecentFailures())
     /// Called when the directory fails or becomes full.
     let troubleObserver = Mutex<@Sendable () -> Void>({})
     /// nil unless the directory is a broker's.
@@ -74,7 +75,10 @@ final class DirectoryContext: Sendable {
 
     /// Runs calls that change nothing: a failure is the caller's alone.
     func reading<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result {
-        do { return try body() } catch { throw .io(error) }
+        do { return try body() } catch {
+            if !error.isMissing, !error.isOutOfDescriptors { noteFailure(\.read) }
+            throw .io(error)
+        }
     }
 
     /// The content of a small file; nil where there is none.
@@ -102,6 +106,7 @@ final class DirectoryContext: Sendable {
     func refusal(_ error: FileError) -> LogError {
         if error.isNoSpace {
             fullDisk.note()
+            noteFailure(\.write)
             if !isFull.exchange(true, ordering: .relaxed) { troubleObserver.withLock { $0 }() }
         }
         return error.isNoSpace || error.isOutOfDescriptors ? .io(error) : fail(error)

@@ -1,3 +1,4 @@
+package import ApusPrimitives
 internal import CApusTLS
 internal import Synchronization
 
@@ -22,6 +23,9 @@ package final class TLSContext: Sendable {
             current = loaded
         }
     }
+
+    /// When this side's certificate expires; nil if it shows none.
+    package var certificateEnd: Timestamp? { current.withLock { $0 }.certificateEnd }
 
     /// Begins a session over a connected socket; nil where there is no memory.
     ///
@@ -51,6 +55,12 @@ package final class TLSContext: Sendable {
     }
 
     deinit { unsafe apus_tls_free_context(handle) }
+
+    var certificateEnd: Timestamp? {
+        // The handle lives as long as this object.
+        let seconds = unsafe apus_tls_certificate_end(handle)
+        return seconds < 0 ? nil : Timestamp(Int64(seconds) * 1000)
+    }
 
     private static func make(
         _ settings: TLSSettings

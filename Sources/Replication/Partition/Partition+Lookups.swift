@@ -115,6 +115,11 @@ extension Partition {
         do throws(LogError) { return try currentLog.producerStates } catch { throw Refusal(error) }
     }
 
+    /// Whether too few replicas are in sync for acks=all.
+    package var isUnderMinimum: Bool {
+        withState { $0.machine.leadership.assignment.inSync.count < $0.machine.requiredInSync }
+    }
+
     /// What metrics show of a partition.
     package struct Status: Sendable {
         package let extent: LogExtent

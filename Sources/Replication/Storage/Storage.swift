@@ -44,6 +44,9 @@ package final class Storage: Sendable {
         withheld.withLock { $0 = replicas }
     }
 
+    /// Whether replicas were in a directory that was missing at the start.
+    package var missesDirectory: Bool { withheld.withLock { !$0.isEmpty } }
+
     package func isWithheld(_ partition: PartitionIndex, of topicID: TopicID) -> Bool {
         withheld.withLock { $0[topicID]?.contains(partition) ?? false }
     }

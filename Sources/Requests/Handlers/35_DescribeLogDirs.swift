@@ -9,12 +9,14 @@ internal import LogCore
 /// and usable bytes of the disk from 4 on (KIP-827). An offline directory is listed with
 /// KAFKA_STORAGE_ERROR. A replica on its way to another directory is in both, in the new one as a future
 /// replica with its lag (KIP-113). Version 5 says which directories are cordoned (KIP-1066).
+/// A tagged field of Apus has what is wrong with the broker (`TroubleReport`).
 struct DescribeLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...5
 
     let view: CurrentView
     let storage: Storage
     let moves: ReplicaMoves
+    let report: TroubleReport
 
     func handle(_ request: DescribeLogDirsRequest, _ call: Call<DescribeLogDirsResponse>) {
         // Asking a file system for its size can block on a slow disk.
@@ -74,6 +76,8 @@ struct DescribeLogDirsHandler: RequestHandler {
         response.results += storage.unusableDirectories.messages { result, path in
             (result.logDir, result.errorCode) = (path, ErrorCode.kafkaStorageError.rawValue)
         }
+        // Last, because asking for a log's size opens it.
+        response.troubles = report.troubles(view.now)
         return response
     }
 

@@ -15,7 +15,7 @@ package enum BrokerRoutes {
         coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
         longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves,
         meters: BrokerMeters?, loops: [any EventLoop],
-        shares: ShareLeader, contentLimit: Int, rules: AnswerRules
+        shares: ShareLeader, certificates: Certificates, contentLimit: Int, rules: AnswerRules
     ) -> [RequestRouter] {
         let world = storage.world
         let leader = QuorumLeader(
@@ -26,6 +26,7 @@ package enum BrokerRoutes {
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
+        let report = TroubleReport(storage: storage) { certificates.ends }
         let clientRoutes = [
             produce.route,
             Route(
@@ -59,7 +60,8 @@ package enum BrokerRoutes {
             Route(DescribeConfigsHandler(view: view, broker: configuration)),
             controller.route(AlterConfigsRequest.self),
             Route(AlterReplicaLogDirsHandler(moves: moves)),
-            Route(DescribeLogDirsHandler(view: view, storage: storage, moves: moves)),
+            Route(
+                DescribeLogDirsHandler(view: view, storage: storage, moves: moves, report: report)),
             controller.route(CreatePartitionsRequest.self),
             controller.route(ElectLeadersRequest.self),
             controller.route(IncrementalAlterConfigsRequest.self),

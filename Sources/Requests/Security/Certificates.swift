@@ -39,6 +39,20 @@ package final class Certificates: Sendable {
         all.first { $0.side == TLSSide(listener: listener, isServer: isServer) }?.context
     }
 
+    /// For each listener, the earliest expiry of a certificate that this node shows as server or as client.
+    var ends: [(listener: String, end: Timestamp)] {
+        var found: [(listener: String, end: Timestamp)] = []
+        for loaded in all {
+            guard let end = loaded.context.certificateEnd else { continue }
+            if let known = found.firstIndex(where: { $0.listener == loaded.side.listener }) {
+                found[known].end = min(found[known].end, end)
+            } else {
+                found.append((loaded.side.listener, end))
+            }
+        }
+        return found
+    }
+
     /// Reads the stores again, and takes over those that have changed. Blocks.
     func reload(_ values: ConfigurationValues) {
         for loaded in all {

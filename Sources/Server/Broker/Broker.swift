@@ -153,7 +153,7 @@ package final class Broker: Sendable {
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
             damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
-            loops: network.loops, shares: shares,
+            loops: network.loops, shares: shares, certificates: member.security.certificates,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
             rules: Self.answerRules(memory, member.security, partitions.view, throttles, world))
         metrics?.serve(

@@ -76,7 +76,7 @@ struct ReplicaSurvey {
                     assignments[missing, default: []].append((topic.id, partition.index))
                 }
                 offline[missing, default: []].append(id)
-                if !isAlone { refilled.insert(id) }
+                if partition.replicas.count > 1 { refilled.insert(id) }
                 withheld[topic.id, default: []].insert(partition.index)
             }
         }
@@ -151,8 +151,8 @@ struct ReplicaSurvey {
                 storage.world.log(
                     .warn,
                     "replicas of this broker were in a log directory\(directory) that is "
-                        + "not in log.dirs: \(returning.firstFew). They are recreated, and will "
-                        + "catch up from their leaders"
+                        + "not in log.dirs: \(returning.firstFew). They are recreated once another "
+                        + "broker leads, and catch up from it.\(hints)"
                 )
             }
             if !lost.isEmpty {

@@ -89,3 +89,42 @@ extension ListPartitionReassignmentsResponse {
         set { unknownTaggedFields.apusStrings = newValue }
     }
 }
+
+/// Something that a broker knows to be wrong with itself.
+package struct BrokerTrouble: Sendable, Equatable {
+    package enum Kind: String, Sendable {
+        // The name is a topic, and the number a partition.
+        case incompleteReplica, lostRecords, underMinimum
+        // The name is a log directory.
+        case refusedWrites, failedReads, vanishedDirectory, newDirectory
+        /// The name is a listener, and the number the seconds that its certificate has left.
+        case expiringCertificate
+    }
+
+    package let kind: Kind
+    package let name: String
+    package let number: Int64
+
+    package init(_ kind: Kind, _ name: String, _ number: Int64 = 0) {
+        (self.kind, self.name, self.number) = (kind, name, number)
+    }
+}
+
+extension DescribeLogDirsResponse {
+    /// Three strings each. Kinds that this release does not know are left out.
+    package var troubles: [BrokerTrouble] {
+        get {
+            let words = unknownTaggedFields.apusStrings
+            return stride(from: 0, to: words.count - 2, by: 3).compactMap { start in
+                BrokerTrouble.Kind(rawValue: words[start]).map {
+                    BrokerTrouble($0, words[start + 1], Int64(words[start + 2]) ?? 0)
+                }
+            }
+        }
+        set {
+            unknownTaggedFields.apusStrings = newValue.flatMap {
+                [$0.kind.rawValue, $0.name, "\($0.number)"]
+            }
+        }
+    }
+}

@@ -9,9 +9,9 @@ struct ClusterStatus: ClusterCommand {
 
         Shows the brokers, their bytes on disk, and what is wrong. A cluster is healthy
         if its controllers have a leader and follow it, every broker is active and
-        responds, no log directory is offline, and all replicas are in sync. Otherwise
-        the exit code is 1. A disk that is over 90% full is a warning. Only what this
-        user may see is checked.
+        responds, every log directory works, and all replicas are whole and in sync.
+        Otherwise the exit code is 1. A disk that is over 90% full is a warning, and so
+        is a certificate near its end. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds
@@ -104,19 +104,22 @@ private struct ClusterHealth {
         brokers = try await session.admin.brokers()
         var facts = ClusterFacts()
         facts.hasController = try await session.admin.hasController()
-        let (directories, failures) = try await session.admin.logDirectories()
-        self.directories = directories
-        facts.directories = directories.map(\.facts)
         if facts.hasController, let quorum = try? await session.admin.quorum() {
             facts.voters = quorum.voters.map(\.facts)
             facts.observers = quorum.observers.map(\.facts)
         }
+        balancer = facts.hasController ? (try? await session.admin.balancerStatus()) ?? [] : []
+        // A broker that does not respond uses up the time, and whoever is asked after it would get the blame.
+        let (reports, failures) = try await session.admin.storageReports()
+        directories = reports.flatMap(\.directories)
+        for report in reports { facts.addDirectories(report.response, of: report.broker) }
         facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
         if facts.unreachable.isEmpty {
             facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
         }
+        let clocks = facts.unreachable.isEmpty ? try await session.admin.clocks() : []
+        facts.clocks = clocks.map { ($0.broker, $0.milliseconds) }
         facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
-        facts.clocks = try await session.admin.clocks().map { ($0.broker, $0.milliseconds) }
         for topic in metadata.topics {
             for partition in topic.partitions {
                 facts.addPartition(
@@ -125,7 +128,6 @@ private struct ClusterHealth {
             }
         }
         findings = facts.findings
-        balancer = facts.hasController ? (try? await session.admin.balancerStatus()) ?? [] : []
     }
 
     var partitionCount: Int { metadata.topics.reduce(0) { $0 + $1.partitions.count } }
@@ -135,16 +137,6 @@ private struct ClusterHealth {
         let own = directories.filter { $0.broker == broker }
         if own.isEmpty { return (nil, nil) }
         return (own.flatMap(\.sizes.values).total { $0 }, own.compactMap(\.freeBytes).min())
-    }
-}
-
-extension LogDirectoryUse {
-    fileprivate var facts: ClusterFacts.Directory {
-        var directory = ClusterFacts.Directory(path, of: broker)
-        directory.isOffline = isOffline
-        (directory.freeBytes, directory.totalBytes) = (freeBytes, totalBytes)
-        directory.truncatedTails = truncatedTails
-        return directory
     }
 }
 

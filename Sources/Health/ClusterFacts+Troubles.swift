@@ -1,0 +1,87 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// What brokers report about themselves.
+extension ClusterFacts {
+    var troubleFindings: [Finding] {
+        troubles.sorted { $0.broker < $1.broker }.flatMap { broker, all in
+            all.compactMap { $0.finding(of: broker) } + replicaFindings(all, of: broker)
+        }
+    }
+
+    var minimumFindings: [Finding] {
+        let ids = troubles.flatMap(\.troubles).partitions(.underMinimum)
+        guard let first = ids.first else { return [] }
+        return [
+            Finding(
+                label: "under minimum", subject: "",
+                sentence: "acks=all is refused by \(ids.firstFew), because fewer replicas are in "
+                    + "sync than min.insync.replicas", topics: [first.topic])
+        ]
+    }
+
+    private func replicaFindings(_ all: [BrokerTrouble], of broker: BrokerID) -> [Finding] {
+        let (incomplete, lost) = (all.partitions(.incompleteReplica), all.partitions(.lostRecords))
+        var found: [Finding] = []
+        if !incomplete.isEmpty {
+            found.append(
+                Finding(
+                    label: "incomplete", subject: "Broker \(broker)",
+                    sentence: "broker \(broker) lacks records of \(incomplete.firstFew); it copies "
+                        + "them again once another broker leads"))
+        }
+        if !lost.isEmpty {
+            found.append(
+                Finding(
+                    label: "records lost", subject: "Broker \(broker)",
+                    sentence: "broker \(broker) has lost records of \(lost.firstFew), and no other "
+                        + "broker has a replica; restore the files, or restart it to accept the loss"
+                ))
+        }
+        return found
+    }
+}
+
+extension [BrokerTrouble] {
+    fileprivate func partitions(_ kind: BrokerTrouble.Kind) -> [TopicPartition] {
+        filter { $0.kind == kind }.map {
+            TopicPartition(topic: $0.name, partition: PartitionIndex(Int32(clamping: $0.number)))
+        }.sorted()
+    }
+}
+
+extension BrokerTrouble {
+    /// nil for the kinds that are reported for several partitions together.
+    fileprivate func finding(of broker: BrokerID) -> Finding? {
+        func finding(_ severity: Finding.Severity, _ label: String, _ sentence: String) -> Finding {
+            Finding(
+                severity: severity, label: label, subject: "Broker \(broker)", sentence: sentence)
+        }
+        let place = "\(name) of broker \(broker)"
+        return switch kind {
+        case .incompleteReplica, .lostRecords, .underMinimum: nil
+        case .refusedWrites:
+            finding(
+                .problem, "refuses writes", "\(place) refuses writes; add space or raise its quota")
+        case .failedReads:
+            finding(.problem, "fails reads", "reads of \(place) fail; check its disk")
+        case .vanishedDirectory:
+            finding(
+                .problem, "unmounted",
+                "\(place) has lost its files; stop the broker and mount its disk")
+        case .newDirectory:
+            finding(
+                .warning, "new directory",
+                "\(place) was empty at the start, and a directory with replicas is missing; "
+                    + "unless you replaced the disk, stop the broker and mount it")
+        case .expiringCertificate where number < 0:
+            finding(
+                .problem, "certificate",
+                "the certificate of listener \(place) has expired; renew it")
+        case .expiringCertificate:
+            finding(
+                .warning, "certificate",
+                "the certificate of listener \(place) expires in \(number / 3600) h; renew it")
+        }
+    }
+}
