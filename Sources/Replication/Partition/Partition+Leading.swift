@@ -62,6 +62,9 @@ extension Partition {
 
     // MARK: Producers
 
+    /// When this broker last appended as the leader; `.none` if it never did.
+    package var lastAppend: Timestamp { withState { $0.lastAppend } }
+
     /// Appends batches that have been validated, and wakes those who wait for them.
     ///
     /// When it returns, the records are in the page cache. If the result says that a flush is due or that
@@ -109,6 +112,7 @@ extension Partition {
         } catch {
             throw Refusal(error)
         }
+        state.lastAppend = now
         if acks != 0, state.configuration.acknowledgesAfterFlush { result.isFlushDue = true }
         let end = result.lastOffset.advanced(by: 1)
         if !result.duplicate {

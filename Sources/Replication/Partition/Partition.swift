@@ -19,6 +19,7 @@ package final class Partition: Sendable {
         var consumers = Waiters()
         /// They wait for the log's end.
         var followers = Waiters()
+        var lastAppend = Timestamp.none
         var commits = OffsetWaits<CommitWait>()
         var refused = RefusedBatches()
         var confirmations = Confirmations()

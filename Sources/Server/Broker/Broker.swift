@@ -212,7 +212,11 @@ package final class Broker: Sendable {
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
         diskWatch?.stop()
-        if let heartbeats { _ = network.wait { heartbeats.end($0) } }
+        if let heartbeats {
+            let lingering = Lingering(view.now, member, now: storage.world.clock.wall())
+            _ = network.wait { heartbeats.end($0) }
+            _ = network.wait { lingering.wait($0) }
+        }
         metrics?.stop()
         housekeeping.stop()
         compaction.stop()
