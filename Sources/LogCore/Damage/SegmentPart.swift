@@ -33,6 +33,7 @@ struct SegmentPart: Sendable {
     /// Read in one piece.
     private static let chunkBytes = 65_536...(1 << 20)
 
+    let context: DirectoryContext
     let file: any File
     /// Whole batches reach up to here.
     let size: Int
@@ -163,6 +164,7 @@ struct SegmentPart: Sendable {
                 return (reason ?? wrongEpoch(header)).map { .damaged($0) } ?? .sound(header)
             }
         } catch {
+            context.noteFailure(\.read)
             return .damaged("\(error)")
         }
     }

@@ -56,7 +56,7 @@ extension Segment {
             first = header.baseOffset
         }
         return SegmentPart(
-            file: file, size: size, end: end,
+            context: context, file: file, size: size, end: end,
             start: SegmentPart.Place(position: scanner.position, offset: first), target: target)
     }
 
