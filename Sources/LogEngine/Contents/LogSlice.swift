@@ -71,4 +71,12 @@ extension LogSlice {
             logEndOffset: logEndOffset, lastStableOffset: lastStableOffset,
             isTruncatedByLimit: count > 0, trust: trust)
     }
+
+    /// The same, with another log start offset.
+    package func claimingStart(_ start: Offset) -> LogSlice {
+        LogSlice(
+            region: region, startOffset: startOffset, logStartOffset: start,
+            logEndOffset: logEndOffset, lastStableOffset: lastStableOffset,
+            isTruncatedByLimit: isTruncatedByLimit, trust: trust)
+    }
 }

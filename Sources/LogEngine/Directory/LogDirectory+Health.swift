@@ -51,4 +51,18 @@ extension LogDirectory {
         }
         return Array(names.prefix(100))
     }
+
+    package var failsReads: Bool { isRecent(context.recentFailures.withLock { $0.read }) }
+
+    /// A write has failed for lack of space, and either that was lately or the disk has next to none. Blocks.
+    package var refusesWrites: Bool {
+        guard isFull else { return false }
+        return isRecent(context.recentFailures.withLock { $0.write })
+            || (try? context.world.files.capacity(path).free) ?? 0 < 1 << 20
+    }
+
+    private func isRecent(_ time: MonotonicTime?) -> Bool {
+        time.map { context.world.clock.monotonic().milliseconds(since: $0) < RecentFailures.memory }
+            ?? false
+    }
 }

@@ -19,8 +19,11 @@ package final class DirectoryContext: Sendable {
     let producerMemory: MemoryAllowance
     /// A write failed for lack of space, and no probe has found room since.
     let isFull = Atomic<Bool>(false)
+    let recentFailures = Guarded(RecentFailures())
     /// Called when the directory fails or becomes full.
     let troubleObserver = Guarded<@Sendable () -> Void>({})
+    /// nil unless the directory is a broker's.
+    let inventory: LogInventory?
     private let failed = Atomic<Bool>(false)
     private let cause = Guarded<FileError?>(nil)
     private let fullDisk: FullDiskLine
@@ -30,8 +33,9 @@ package final class DirectoryContext: Sendable {
     ///   - descriptors: how many files of logs may have one at a time.
     init(
         world: World, path: String, volume: (any Volume)?, descriptors: Int,
-        producerBytes: Int = .max
+        producerBytes: Int = .max, inventory: LogInventory? = nil
     ) {
+        self.inventory = inventory
         producerMemory = MemoryAllowance(limit: producerBytes)
         self.world = world
         self.path = path
@@ -74,7 +78,10 @@ package final class DirectoryContext: Sendable {
     /// Runs calls that change nothing: a failure is the caller's alone.
     package func reading<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result
     {
-        do { return try body() } catch { throw .io(error) }
+        do { return try body() } catch {
+            if !error.isMissing, !error.isOutOfDescriptors { noteFailure(\.read) }
+            throw .io(error)
+        }
     }
 
     /// The content of a small file; nil where there is none.
@@ -103,6 +110,7 @@ package final class DirectoryContext: Sendable {
     func refusal(_ error: FileError) -> LogError {
         if error.isNoSpace {
             fullDisk.note()
+            noteFailure(\.write)
             if !isFull.exchange(true, ordering: .relaxed) { troubleObserver.withLock { $0 }() }
         }
         return error.isNoSpace || error.isOutOfDescriptors ? .io(error) : fail(error)

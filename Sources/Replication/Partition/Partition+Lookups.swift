@@ -79,7 +79,8 @@ extension Partition {
             case -2, -4:
                 let start = try state.log.logStartOffset
                 return ListedOffset(
-                    offset: start, leaderEpoch: try state.log.leaderEpoch(of: start))
+                    offset: isReplica ? start : startBeforeLoss(start, &state),
+                    leaderEpoch: try state.log.leaderEpoch(of: start))
             default: return nil
             }
         } catch {
@@ -112,6 +113,11 @@ extension Partition {
     /// The producers that the log remembers (DescribeProducers).
     package func producers() throws(Refusal) -> [ProducerDescription] {
         do throws(LogError) { return try currentLog.producerStates } catch { throw Refusal(error) }
+    }
+
+    /// Whether too few replicas are in sync for acks=all.
+    package var isUnderMinimum: Bool {
+        withState { $0.machine.leadership.assignment.inSync.count < $0.machine.requiredInSync }
     }
 
     /// What metrics show of a partition.

@@ -1,8 +1,10 @@
 internal import ApusLogEngine
 package import ApusMetadata
+internal import ApusNetworking
 package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
+internal import ApusWireProtocol
 
 /// Reconciles this broker's partitions with the metadata: makes logs, changes settings, removes logs.
 /// Works on what changed and on nothing else.
@@ -46,8 +48,15 @@ package final class PartitionSet: Sendable {
             node: node, epoch: epoch, cluster: cluster, view: view, network: network, world: world)
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
-            life: { cluster.life(of: $0) }, propose: control.propose, warn: { world.log(.warn, $0) }
-        )
+            life: { cluster.life(of: $0) }, propose: control.propose,
+            alterPartition: { request, done in
+                var request = request
+                (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
+                // The completion takes a partition's lock, which the control loop must not.
+                cluster.send(request) { result in
+                    network.loops[0].execute { done(try? result.get()) }
+                }
+            }, warn: { world.log(.warn, $0) })
     }
 
     /// Publishes a view of `image`. When it returns, requests see it.
@@ -121,10 +130,21 @@ package final class PartitionSet: Sendable {
     package func stop(_ done: @escaping @Sendable () -> Void = {}) { control.stop(done) }
 
     /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
-    /// anew that are damaged, where others have the records. Returns whether there were any.
+    /// anew that are damaged or have gaps, where others have the records. Returns whether there were any.
     func retry() -> Bool {
         let isRenewed = renewDamaged()
         return reopen() || isRenewed
+    }
+
+    /// Whether a replica has asked for an empty log, and has not got it yet.
+    var awaitsRefill: Bool {
+        storage.incompleteReplicas.sorted().contains {
+            (try? view.now.replica($0.topic, $0.partition.rawValue))?.awaitsRefill == true
+        }
+    }
+
+    func whenRefillIsDue(_ body: @escaping @Sendable () -> Void) {
+        context.whenRefillIsDue.withLock { $0 = body }
     }
 
     private func renewDamaged() -> Bool {
@@ -133,7 +153,7 @@ package final class PartitionSet: Sendable {
         for topic in now.image.topicsByName {
             for partition in now.partitions(of: topic.name) {
                 guard let partition, case let log = partition.currentLog,
-                    log.isDamaged || storage.directoryID(of: log) == nil,
+                    log.isDamaged || partition.awaitsRefill || storage.directoryID(of: log) == nil,
                     let image = now.image.partition(partition.id), canBeFilled(image)
                 else { continue }
                 replaceLog(of: partition) { storage.renew($0, now.settings) ?? $0 }

@@ -1,4 +1,5 @@
 internal import ApusCoordination
+internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusMetrics
 package import ApusNetworking
@@ -155,7 +156,7 @@ package final class Broker: Sendable {
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
             storage: storage, brokerEpoch: epoch, longPolls: longPolls,
             damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
-            loops: network.loops, shares: shares,
+            loops: network.loops, shares: shares, certificates: member.security.certificates,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
             rules: Self.answerRules(memory, member.security, partitions.view, throttles, world))
         metrics?.serve(
@@ -214,7 +215,11 @@ package final class Broker: Sendable {
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
         diskWatch?.stop()
-        if let heartbeats { _ = network.wait { heartbeats.end($0) } }
+        if let heartbeats {
+            let lingering = Lingering(view.now, member, now: storage.world.clock.wall())
+            _ = network.wait { heartbeats.end($0) }
+            _ = network.wait { lingering.wait($0) }
+        }
         metrics?.stop()
         housekeeping.stop()
         compaction.stop()

@@ -124,6 +124,7 @@ private struct StorageOpening {
             openFiles: world.files.descriptorLimit / 4 / configuration.partitionDirectories.count,
             producerBytes: producerBytes / configuration.partitionDirectories.count,
             hooks: StoreDirectory.hooks,
+            keepsInventory: configuration.roles.contains(.broker),
             configuration: { $0 == MetadataLog.partition ? Storage.metadataConfiguration : nil },
             progress: { lines.note($0) })
         do throws(LogStoreError) {

@@ -1,0 +1,41 @@
+internal import ApusPrimitives
+
+extension LogContents {
+    /// An entry by which the next start finds the same gaps again.
+    func inventoryEntry(gaplessFrom: Offset, _ loss: LogLoss) -> LogInventory.Entry {
+        LogInventory.Entry(
+            start: loss.start?.lowerBound ?? startOffset, gaplessFrom: min(gaplessFrom, endOffset),
+            fingerprint: loss.middle.isEmpty ? fingerprint : LogInventory.Entry.noFingerprint,
+            epoch: epochs.epoch(of: recoveryPoint.advanced(by: -1)))
+    }
+
+    /// A hash of where the segments begin, and of the sizes of the closed ones. Never negative.
+    var fingerprint: Int64 {
+        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+        for index in segments.indices {
+            let size = index < activeIndex ? segments[index].size : 0
+            for number in [segments[index].baseOffset.rawValue, Int64(size)] {
+                hash = (hash ^ hash >> 29 ^ UInt64(bitPattern: number)) &* 0x100_0000_01b3
+            }
+        }
+        return Int64(hash >> 1)
+    }
+
+    /// Reads the end of each closed segment that reaches past `start`. One whose end cannot be read counts as a gap.
+    mutating func gapsBetweenSegments(
+        from start: Offset
+    ) throws(LogError) -> [Range<Offset>] {
+        var gaps: [Range<Offset>] = []
+        for index in 0..<activeIndex where end(ofSegment: index) > start {
+            let (base, next) = (segments[index].baseOffset, end(ofSegment: index))
+            // A follower's offsets may jump further than a segment reaches.
+            if next.distance(from: base) > Int64(Int32.max) { continue }
+            var end = base
+            do throws(LogError) {
+                end = max(try segments[index].measureTail(context), base)
+            } catch .corrupt {}
+            if end < next { gaps.append(max(end, start)..<next) }
+        }
+        return gaps
+    }
+}
