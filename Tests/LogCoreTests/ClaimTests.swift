@@ -103,7 +103,7 @@ import Testing
         let target = scene.path + "-other"
         do {
             let other = try scene.open(copy: target)
-            let copy = try other.makeCopy(
+            let copy = try other.createCopy(
                 .init(
                     partition: scene.partition, topicID: log.topicID,
                     configuration: scene.configuration))

@@ -25,15 +25,15 @@ struct UnbrokenLivesTests {
     @Test("the death of the process loses nothing, nor does that of the next one")
     func processDeath() throws {
         let (directory, _) = try open(end(of: second, on: end(of: first)))
-        #expect(directory.lives.contains(BrokerEpoch(1), first))
-        #expect(directory.lives.contains(BrokerEpoch(2), second))
-        #expect(!directory.lives.contains(BrokerEpoch(3), UUID128(high: 3, low: 3)))
+        #expect(directory.intactIncarnations.contains(BrokerEpoch(1), first))
+        #expect(directory.intactIncarnations.contains(BrokerEpoch(2), second))
+        #expect(!directory.intactIncarnations.contains(BrokerEpoch(3), UUID128(high: 3, low: 3)))
     }
 
     @Test("a loss of power may, though the file that tells of the lives is there")
     func powerLoss() throws {
         let (directory, _) = try open(end(of: first, .everything))
-        #expect(!directory.lives.contains(BrokerEpoch(1), first))
+        #expect(!directory.intactIncarnations.contains(BrokerEpoch(1), first))
     }
 
     @Test("who stopped cleanly is known by its epoch, after a loss of power and a death, too")

@@ -19,7 +19,7 @@ struct KeyIndexContents: Sendable {
     private var recent = RecentKeys()
     /// The summary of the run that `recent` will become.
     private var pending: KeyRun.Summary
-    private let cutCount: Int
+    private let truncationCount: Int
     /// Compaction may have moved records without changing `cleanedUpTo`.
     var mayHaveMoved = false
 
@@ -31,7 +31,7 @@ struct KeyIndexContents: Sendable {
         pending = KeyRun.Summary(
             secret: KeyHash.Secret(log.context.world.random), offsets: bounds.start..<bounds.start,
             cleanedUpTo: log.cleanedUpTo?.rawValue ?? -1)
-        cutCount = bounds.cutCount
+        truncationCount = bounds.truncationCount
     }
 
     // MARK: Loading
@@ -99,7 +99,9 @@ struct KeyIndexContents: Sendable {
     ) throws -> Bool {
         var budget = budget
         var buffer: ByteStorage?
-        if bounds.cutCount != cutCount || end < bounds.start { restart(partition.log, bounds) }
+        if bounds.truncationCount != truncationCount || end < bounds.start {
+            restart(partition.log, bounds)
+        }
         while end < bounds.stableEnd {
             if budget <= 0 { return false }
             if let ending = partition.ending { throw ending }

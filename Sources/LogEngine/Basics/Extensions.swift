@@ -1,7 +1,7 @@
 package import ApusPrimitives
 
 extension Timestamp {
-    /// So many milliseconds from here on; the end of time where that is beyond it.
+    /// Adds milliseconds. An overflow gives the largest timestamp.
     func later(by milliseconds: Int64) -> Timestamp {
         let (sum, overflow) = rawValue.addingReportingOverflow(milliseconds)
         return Timestamp(overflow ? .max : sum)
@@ -9,12 +9,12 @@ extension Timestamp {
 }
 
 extension Offset {
-    /// Where a segment may begin at most: offsets of a whole segment fit after it.
+    /// The largest base offset of a segment. It leaves room for all of that segment's offsets.
     static let largestBase = Offset(.max - Int64(UInt32.max))
 }
 
 extension FileSystem {
-    /// Removes those of the files that are there, in their order.
+    /// Removes the files that exist, in the given order.
     package func removeIfPresent(_ paths: [String]) throws(FileError) {
         for path in paths where try attributes(path) != nil { try remove(path) }
     }

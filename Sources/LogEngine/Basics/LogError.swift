@@ -3,48 +3,47 @@ package import ApusRecordFormat
 
 /// Why an operation on a log or a log directory was refused or failed.
 package enum LogError: Error, Sendable, CustomStringConvertible {
-    /// A call to the file system failed. For a full disk nothing has changed and the log stays
+    /// A file system call has failed. If the disk is full, nothing has changed and the log stays
     /// usable.
     case io(FileError)
     /// An earlier write or sync in the directory failed; nothing is accepted until a restart.
     case offline(directory: String, cause: FileError)
     case lockedByAnotherProcess(path: String)
-    /// A log directory was to be made where a partition has its files.
+    /// The path given for a log directory is a partition's directory.
     case directoryOfPartition(String)
-    /// Bytes on disk that had been flushed, or were trusted after a clean stop, are not what they
-    /// must be. Nothing was cut.
+    /// Flushed bytes are damaged. Nothing was truncated.
     case corrupt(file: String, position: Int, reason: String)
     case offsetOutOfRange(requested: Offset, start: Offset, end: Offset)
     case recordBatchTooLarge(size: Int, limit: Int)
-    /// More bytes in one append than a segment may have.
+    /// The append is larger than a segment may be.
     case appendTooLarge(size: Int, limit: Int)
     case invalidBatch(BatchError)
     /// No offset is left, or a batch spans more offsets than a segment can index.
     case offsetsExhausted(Offset)
     /// A follower's batch begins below its log's end.
     case unexpectedAppendOffset(expected: Offset, found: Offset)
-    /// Somebody else appended after the end that the caller counted on.
+    /// Another writer has appended since the caller read the log end offset.
     case unexpectedEndOffset(expected: Offset, actual: Offset)
-    /// A gap or a repetition too old to be known. With a new epoch only 0 is expected.
+    /// A gap in the sequence, or a duplicate that is too old to be recognised. A new epoch must start
+    /// at 0.
     case outOfOrderSequence(ProducerID, expected: Int32, found: Int32)
     case invalidProducerEpoch(ProducerID, current: ProducerEpoch, found: ProducerEpoch)
-    /// A plain batch of a producer whose transaction is open.
+    /// A batch outside a transaction, from a producer whose transaction is open.
     case notInTransaction(ProducerID)
     /// The append yields to a transaction that has not ended.
     case transactionUnderWay(TopicPartition)
-    /// More producers than the log remembers would have a transaction open at once.
+    /// More transactions would be open than the log can remember producers.
     case tooManyTransactions(limit: Int)
-    /// A marker of a coordinator that another one has replaced.
+    /// A marker from a coordinator that has been replaced.
     case transactionCoordinatorFenced(ProducerID, current: Int32, found: Int32)
     case logExists(TopicPartition)
     case noSuchLog(TopicPartition)
     /// The log was closed or deleted while the caller held it.
     case closed(TopicPartition)
-    /// A round of cleaning was given up, with nothing lost: what it read is no longer the log's, or
-    /// it was told to stop. The text says which.
+    /// A cleaning round has stopped without losing anything, because the log changed or the round was
+    /// cancelled.
     case cleaningAbandoned(String)
-    /// The background takes no more work, so nobody synced the log: its records are there, and not
-    /// known to be on disk.
+    /// The background queue is full, so the log was not synced. Its records may not be on disk.
     case syncRefused(TopicPartition)
     /// A topic name that cannot be a directory's.
     case invalidTopicName(String)

@@ -1,14 +1,14 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Slows a round down to its throttle, tells how far it has come, and ends it when asked to.
+/// Throttles a round, reports its progress, and stops it if it is cancelled.
 struct CleaningPace {
     let log: Log
     let resources: CleaningResources
 
-    /// Call after so many bytes were read or written. Blocks for as long as the throttle says.
+    /// Call this after reading or writing `bytes`. It sleeps if the throttle asks for it.
     ///
-    /// - Parameter counted: of them, those that count as progress.
+    /// - Parameter counted: how many of them count as progress.
     func passed(_ bytes: Int, counted: Int = 0) throws(LogError) {
         log.cleaning.withLock { record in
             guard case .running(var progress) = record.state else { return }

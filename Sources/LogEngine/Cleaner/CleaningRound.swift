@@ -1,54 +1,51 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// One round of cleaning on one log (compaction): the last record of each key stays.
+/// One round of compaction on one log, which keeps the newest record of each key.
 ///
-/// First the dirty part is read and the newest offset of each key goes into the map; then every
-/// segment from the log's start to the end of the map is copied, in groups, without the records
-/// that have a newer one. Appends, reads and flushes meanwhile are not disturbed: no disk is
-/// awaited under the lock that they take. If the log is cut or segments are deleted meanwhile, the
-/// round gives up when it next asks the log.
+/// It first reads the dirty part, and puts each key's newest offset in a map. It then copies the segments up
+/// to the map's end, in groups, without the records that have a newer one. Appends, reads and flushes go on
+/// meanwhile. If segments are truncated or deleted, the round stops at its next step.
 ///
-/// Offsets never change. The last batch of each group stays, without records if need be: so the
-/// result ends where its originals ended, recovery knows exactly which those were, and the log has
-/// no gap between segments. So does the first batch of each leader epoch: by it a follower learns
-/// where that began, and later tells others where to cut their logs.
+/// Offsets never change. These batches stay, if necessary without records:
+/// - The last of each group. The result then ends where its originals ended, so recovery knows which those
+///   were, and the log has no gap between segments.
+/// - The first of each leader epoch, from which a follower learns where that epoch starts.
+/// - The last of each producer (`LastBatch`).
 ///
-/// What is read lies below the recovery point, on disk and in the checkpoint, and all that was in
-/// the log when the round began is on disk: no record goes for the sake of one, or of a marker,
-/// that a loss of power takes away. The checkpoint of the high watermark is no lower
-/// either, so that no start replays from before a marker that has gone.
+/// The log is synced before the round, and its checkpoints are raised to the end of the range. So no record
+/// is removed for one that a power cut could lose, and no start replays from before a removed marker.
 ///
-/// A group goes through these steps. `S` is a sync of the directory; what a crash leaves is what
-/// `PartitionFiles` finds at the next opening.
+/// Each group goes through these steps. `S` is a sync of the directory. After a crash, `PartitionFiles`
+/// finishes or undoes them.
 ///
-/// | step | a crash there |
+/// | step | after a crash |
 /// |---|---|
-/// | 1. `.cleaned` files are written and synced; snapshots from below the group's end are removed; S | they are removed, the originals are the log |
-/// | 2. each `.cleaned` becomes `.swap`, `.log` last; S | with a `.cleaned` left: `.swap` files are removed, then `.cleaned`; the originals are the log |
-/// | 3. the originals' files become `.deleted`; S | no `.cleaned` is left, so the result holds: originals that remain, all that begin within the result, are removed |
-/// | 4. `.log.swap` becomes `.log`; S | the same again; nothing else has its name yet, so no new file can pass for an original |
-/// | 5. the indexes' `.swap` get their names; S | no `.log.swap` is left: the others get their names |
-/// | 6. the checkpoint says how far the log is clean | the next round does the same work again |
+/// | 1. write and sync the `.cleaned` files; remove the snapshots below the group's end; S | they are removed, and the originals stay |
+/// | 2. rename each `.cleaned` to `.swap`, the `.log` last; S | if a `.cleaned` is left, both kinds are removed, and the originals stay |
+/// | 3. rename the originals to `.deleted`; S | the result stays, and the originals that start inside it are removed |
+/// | 4. rename `.log.swap` to `.log`; S | the same; no index has its final name yet, so none is taken for an original's |
+/// | 5. rename the indexes; S | they are renamed |
+/// | 6. write the cleaner offset to its checkpoint | the next round repeats the work |
 ///
-/// A group that was one segment, and stays as it is, is not swapped.
+/// A group of one segment that has not changed is not swapped.
 struct CleaningRound {
     let log: Log
     let configuration: LogConfiguration
     let range: CleaningRange
-    /// What can be cleaned, from the log's first segment on.
+    /// The cleanable segments, starting with the log's first.
     let segments: [CleanableSegment]
-    /// Transactions that were aborted with data in `segments`.
+    /// The aborted transactions that have data in `segments`.
     let aborted: [AbortedTransaction]
-    /// As of before the log was synced: what was written since could still be lost.
-    /// Of the producers whose batch this round has yet to meet.
+    /// The last batch of each producer that the round has not reached yet. They were read before the
+    /// log was synced, because later batches could still be lost.
     private var lastBatches: [ProducerID: LastBatch]
-    /// The log's, when the round began.
-    let cutCount: Int
+    /// The log's count of truncations when the round began.
+    let truncationCount: Int
     let resources: CleaningResources
     let now: Timestamp
     private(set) var report: CleaningReport
-    /// The newest that the copying has met. Where epoch 0 begins nobody asks: there is none before it.
+    /// The newest epoch copied so far. It starts at 0, because no follower asks where epoch 0 starts.
     private var leaderEpoch = LeaderEpoch(0)
 
     init(
@@ -64,7 +61,7 @@ struct CleaningRound {
         self.now = now
         segments = try contents.cleanableSegments(upTo: range.end)
         aborted = try contents.abortedTransactions(from: .zero, upTo: range.end)
-        cutCount = contents.cutCount
+        truncationCount = contents.truncationCount
         report = CleaningReport(partition: log.topicPartition, firstDirty: range.firstDirty)
     }
 
@@ -84,7 +81,7 @@ struct CleaningRound {
         var rules = CleaningRules(
             map: map, now: now,
             deleteRetentionMilliseconds: configuration.deleteRetentionMilliseconds,
-            // After the range was found: who is in sync now has all of it.
+            // Asked after the range was found, so a replica that is in sync now has all of it.
             hasLaggingReplica: resources.hasLaggingReplica(log.topicPartition),
             decompressionLimit: configuration.decompressionLimit)
         var trail = TransactionTrail(aborted: aborted)
@@ -121,7 +118,7 @@ struct CleaningRound {
         return map
     }
 
-    /// Returns the offset of the first record that found no room.
+    /// Returns the offset of the first record that did not fit in the map.
     private func put(
         _ batch: RecordBatch, _ map: inout OffsetMap, _ trail: inout TransactionTrail
     ) throws(LogError) -> Offset? {
@@ -147,7 +144,8 @@ struct CleaningRound {
         _ trail: inout TransactionTrail
     ) throws(LogError) {
         var cleaned = try cleaner.createCleanedSegment(
-            of: group, cutCount: cutCount, isTransactional: !aborted.isEmpty, configuration)
+            of: group, truncationCount: truncationCount, isTransactional: !aborted.isEmpty,
+            configuration)
         do throws(LogError) {
             let isChanged = try copy(group, into: &cleaned, &rules, &trail)
             report.segmentsRead += group.count
@@ -155,15 +153,16 @@ struct CleaningRound {
             report.bytesKept += cleaned.segment.size
             guard isChanged || group.count > 1 else { return try cleaner.discard(cleaned) }
             try log.context.writing { () throws(FileError) in try cleaned.finish(files) }
-            try cleaner.replace(group, with: cleaned, cutCount: cutCount, configuration)
+            try cleaner.replace(
+                group, with: cleaned, truncationCount: truncationCount, configuration)
         } catch {
-            // Best effort: closed or offline, the files are for the next opening to remove.
+            // If the log is closed or offline, the next opening removes the files.
             try? cleaner.discard(cleaned)
             throw error
         }
     }
 
-    /// Copies what stays of a group. Returns whether anything is not as it was.
+    /// Copies the batches of a group that stay. Returns whether anything has changed.
     private mutating func copy(
         _ group: ArraySlice<CleanableSegment>, into cleaned: inout CleanedSegment,
         _ rules: inout CleaningRules, _ trail: inout TransactionTrail
@@ -180,11 +179,11 @@ struct CleaningRound {
                 let isLastOfGroup = reader.isAtEnd && segment == last
                 let isFirstOfEpoch = header.partitionLeaderEpoch > leaderEpoch
                 if isFirstOfEpoch { leaderEpoch = header.partitionLeaderEpoch }
-                let (fate, aborted) = try judge(
+                let (fate, aborted) = try validate(
                     batch, mustStay: isLastOfProducer || isLastOfGroup || isFirstOfEpoch, &rules,
                     &trail)
                 if fate != .keep { isChanged = true }
-                try carryOut(fate, batch, &cleaned)
+                try execute(fate, batch, &cleaned)
                 if let aborted {
                     try log.context.writing { () throws(FileError) in
                         try cleaned.append(aborted, files)
@@ -196,9 +195,9 @@ struct CleaningRound {
         return isChanged
     }
 
-    /// What becomes of a batch; for a marker, the aborted transaction that the index must still
-    /// tell of.
-    private func judge(
+    /// Decides what happens to a batch. For an abort marker, it also returns the transaction if the
+    /// index still needs it.
+    private func validate(
         _ batch: RecordBatch, mustStay: Bool, _ rules: inout CleaningRules,
         _ trail: inout TransactionTrail
     ) throws(LogError) -> (fate: BatchFate, aborted: AbortedTransaction?) {
@@ -217,7 +216,7 @@ struct CleaningRound {
         return (fate, aborted)
     }
 
-    private mutating func carryOut(
+    private mutating func execute(
         _ fate: BatchFate, _ batch: RecordBatch, _ cleaned: inout CleanedSegment
     ) throws(LogError) {
         report.bytesRead += batch.header.sizeInBytes
@@ -255,7 +254,7 @@ struct CleaningRound {
         of segment: CleanableSegment, at offset: Offset?
     ) throws(LogError) -> CleanerInput {
         let (file, position) = try log.withContents { (contents, _) throws(LogError) in
-            try contents.open(segment, at: offset, cutCount: cutCount)
+            try contents.open(segment, at: offset, truncationCount: truncationCount)
         }
         return CleanerInput(file, of: segment, from: position, pace)
     }
@@ -270,7 +269,7 @@ struct CleaningRound {
         }
     }
 
-    /// Runs what opens a batch; what is wrong with it is told with the place.
+    /// Runs `body`, which decodes a batch, and adds the batch's offset to its error.
     private func opening<Result>(
         _ batch: RecordBatch, _ body: () throws(BatchError) -> Result
     ) throws(LogError) -> Result {

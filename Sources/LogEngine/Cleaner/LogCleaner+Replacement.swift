@@ -1,31 +1,31 @@
 internal import ApusPrimitives
 
-/// What cleaning does to the names of files: outside the lock that appends and reads take, and
-/// while nobody else renames, cuts or removes any.
+/// Creates, removes and renames the files of a round. All of it runs under `restructuring`, and outside
+/// the lock that appends and reads take.
 extension LogCleaner {
-    /// Makes the files for what becomes of a group of segments.
+    /// Creates the `.cleaned` files for a group of segments.
     func createCleanedSegment(
-        of group: ArraySlice<CleanableSegment>, cutCount: Int, isTransactional: Bool,
+        of group: ArraySlice<CleanableSegment>, truncationCount: Int, isTransactional: Bool,
         _ configuration: LogConfiguration
     ) throws(LogError) -> CleanedSegment {
         try log.restructure { () throws(LogError) in
             let model = try log.withContents { (contents, _) throws(LogError) in
-                try contents.model(of: group, cutCount: cutCount)
+                try contents.model(of: group, truncationCount: truncationCount)
             }
             return try context.writing { () throws(FileError) in
                 try CleanedSegment(
                     at: group.first?.baseOffset ?? model.baseOffset, like: model,
                     indexInterval: configuration.indexIntervalBytes,
                     isTransactional: isTransactional,
-                    // Past the pool: what lets go of its descriptor has to find its path again, and
-                    // these files change their names.
+                    // Not through the pool, which reopens files by their paths. These files will be
+                    // renamed.
                     files: context.world.files)
             }
         }
     }
 
-    /// Removes what a group that is given up has left; on return that is on disk, so that no later
-    /// crash finds it beside the result of another group.
+    /// Durably removes the files of an abandoned group, so that no later crash finds them beside
+    /// another group's.
     func discard(_ cleaned: CleanedSegment) throws(LogError) {
         try log.restructure { () throws(LogError) in
             // The directory of a log that is closed may have another owner.
@@ -39,35 +39,34 @@ extension LogCleaner {
         }
     }
 
-    /// Puts a finished segment in the place of those it was made from. On return it is in use and
-    /// the change is on disk; see `CleaningRound` for what a crash on the way leaves.
+    /// Replaces a group of segments with its cleaned result. The change is on disk when this returns.
+    /// `CleaningRound` lists what a crash leaves.
     ///
-    /// Readers that hold a region of an original read on: its files have other names, and go after
-    /// `file.delete.delay.ms`.
+    /// Readers that hold a slice of an original can still read it, until `file.delete.delay.ms` has
+    /// passed.
     ///
-    /// - Throws: `cleaningAbandoned` where one of the originals is no longer there as it was; then
-    ///   nothing has changed.
+    /// - Throws: `cleaningAbandoned` if one of the originals has changed. The log is then unchanged.
     func replace(
-        _ group: ArraySlice<CleanableSegment>, with cleaned: CleanedSegment, cutCount: Int,
+        _ group: ArraySlice<CleanableSegment>, with cleaned: CleanedSegment, truncationCount: Int,
         _ configuration: LogConfiguration
     ) throws(LogError) {
         try log.restructure { () throws(LogError) in
             let model = try log.withContents { (contents, _) throws(LogError) in
-                try contents.model(of: group, cutCount: cutCount)
+                try contents.model(of: group, truncationCount: truncationCount)
             }
-            // Where nothing is known of a segment without timestamps but its file's age, it stays.
+            // Keep the modification time, which gives the age of a segment without timestamps.
             let modified = try context.reading { () throws(FileError) in
                 try context.files.attributes(model.path(.log))?.modified
             }
-            // Before the files are renamed: reads find the originals by their names. What was
-            // cleaned away is missed by nobody, whether the renames reach the disk or not.
+            // Switch readers over before the renames, because they open the originals by name. No
+            // reader needs the removed records, whether or not the renames reach the disk.
             let (originals, snapshots) = try log.withContents { (contents, _) throws(LogError) in
-                try contents.install(cleaned, inPlaceOf: group, cutCount: cutCount)
+                try contents.install(cleaned, inPlaceOf: group, truncationCount: truncationCount)
             }
             try context.committing { () throws(FileError) in
                 try context.files.removeIfPresent(snapshots)
-                // Or a crash could lose one `.cleaned` by its name and keep the `.swap` of another,
-                // which would pass for a finished result.
+                // Otherwise a crash could lose a `.cleaned` file and keep another's `.swap`, which
+                // would look like a finished result.
                 try context.files.synchronizeDirectory(model.directory)
                 if let modified {
                     try context.files.setModified(cleaned.segment.path(.log), to: modified)

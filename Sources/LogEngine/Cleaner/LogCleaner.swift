@@ -8,22 +8,21 @@ package struct LogCleaner {
 
     var context: DirectoryContext { log.context }
 
-    /// Cleans the log once: of the records between the last round's end and what must stay as it is
-    /// (the active segment, undecided transactions, `min.compaction.lag.ms`), and of all before,
-    /// only the newest of each key is left.
+    /// Runs one round, which keeps only the newest record of each key in the cleanable segments
+    /// (`CleaningRange`).
     ///
-    /// What is to be cleaned is synced first: no record goes for the sake of a newer one that a
-    /// loss of power could take.
+    /// The log is synced first, so that no record is removed for a newer one that a power cut could
+    /// lose.
     ///
-    /// Blocks for as long as reading and writing the log takes; for a background thread. Others use
-    /// the log meanwhile. Whether the log is dirty enough is for the caller to say.
+    /// It blocks, so call it from a background thread. Appends and reads go on meanwhile. The caller
+    /// decides whether the log is dirty enough.
     ///
     /// - Parameter now: the wall clock, for delete horizons and lags.
-    /// - Returns: nil where there is nothing to clean, another round is at it, nobody has claimed
-    ///   the log, or it was found uncleanable before.
-    /// - Throws: `cleaningAbandoned` when the log was cut meanwhile or the round was told to stop;
-    ///   `io` for a full disk, and then the log is as it was. After `corrupt`, and `io` in reading,
-    ///   the log counts as uncleanable. What earlier groups of segments gained is kept in any case.
+    /// - Returns: nil if there is nothing to clean, another round is running, or the log is unclaimed
+    ///   or uncleanable.
+    /// - Throws: `cleaningAbandoned` if the log was truncated or the round was cancelled; `io` for a
+    ///   full disk. After `corrupt` or a failed read, the log is uncleanable. Groups of segments that
+    ///   were finished stay cleaned.
     @discardableResult
     package func clean(
         _ resources: CleaningResources, now: Timestamp
@@ -46,7 +45,7 @@ package struct LogCleaner {
         let (lastBatches, end) = try log.withContents { (contents, _) throws(LogError) in
             (contents.lastBatches, contents.endOffset)
         }
-        try secure(range, end: end)
+        try makeDurable(range, end: end)
         var round = try log.withContents { (contents, configuration) throws(LogError) in
             guard contents.recoveryPoint >= range.end else { throw abandoned }
             return try CleaningRound(
@@ -58,13 +57,13 @@ package struct LogCleaner {
         do throws(LogError) {
             report = try round.run()
         } catch {
-            throw isCut(since: round.cutCount) ? abandoned : error
+            throw isTruncated(since: round.truncationCount) ? abandoned : error
         }
-        let cutCount = round.cutCount
+        let truncationCount = round.truncationCount
         try log.checkpoints.cleaner.set(log.topicPartition, context) { () throws(LogError) in
             try log.withContents { (contents, _) throws(LogError) in
-                guard contents.cutCount == cutCount else { return nil }
-                // A truncation that has begun lowers the checkpoint first: not to be undone here.
+                guard contents.truncationCount == truncationCount else { return nil }
+                // Do not undo the lowering by a truncation that has started.
                 return min(report.end, contents.recoveryCeiling ?? report.end)
             }
         }
@@ -76,15 +75,12 @@ package struct LogCleaner {
         .cleaningAbandoned("log \(log.topicPartition) was truncated meanwhile")
     }
 
-    /// Has every later start trust the log below the range's end. A record goes for the sake of a
-    /// newer one, which must be on disk; a marker goes when it is spent, and nothing may be
-    /// replayed from before it: so neither checkpoint from which a start works its way up may lie
-    /// lower.
+    /// Makes sure that no later start recovers or replays the log below the end of the range. A replay
+    /// could miss a marker that has been removed. So both checkpoints are raised to that end.
     ///
-    /// What decides about the range may lie after it, anywhere up to the log's present end: the
-    /// markers of its transactions, the batches for which its producers' earlier ones go. So all of
-    /// the log is synced.
-    private func secure(_ range: CleaningRange, end: Offset) throws(LogError) {
+    /// It syncs the whole log, because markers and newer batches after the range decide what is removed
+    /// from it.
+    private func makeDurable(_ range: CleaningRange, end: Offset) throws(LogError) {
         try log.flush(below: end)
         try log.checkpoints.recoveryPoint.raise(log.topicPartition, to: range.end, context) {
             log.checkpointValues()?.recoveryPoint
@@ -94,10 +90,12 @@ package struct LogCleaner {
         }
     }
 
-    /// Whether what a round has read may not have been the log's any more.
-    private func isCut(since cutCount: Int) -> Bool {
-        let current = try? log.withContents { (contents, _) throws(LogError) in contents.cutCount }
-        return current.map { $0 != cutCount } ?? log.isShut
+    /// Whether the log was truncated or closed during a round.
+    private func isTruncated(since truncationCount: Int) -> Bool {
+        let current = try? log.withContents { (contents, _) throws(LogError) in
+            contents.truncationCount
+        }
+        return current.map { $0 != truncationCount } ?? log.isClosed
     }
 
     // MARK: The record
@@ -117,7 +115,8 @@ package struct LogCleaner {
         }
     }
 
-    /// Takes note of a failed round and says whether there may be another. Returns the error.
+    /// Ends a failed round, and marks the log as uncleanable if a retry would not help. Returns the
+    /// error.
     private func failCleaning(_ error: LogError) -> LogError {
         switch error {
         case .corrupt:
@@ -129,7 +128,7 @@ package struct LogCleaner {
         return error
     }
 
-    /// No round is tried any more. Said once.
+    /// Stops further rounds, and logs why.
     func setUncleanable(_ error: LogError) {
         endCleaning(.uncleanable(error), nil)
         context.world.log(

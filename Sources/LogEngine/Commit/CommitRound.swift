@@ -1,8 +1,8 @@
 internal import ApusPrimitives
 
-/// One round of a group commit: those it is for, and what each of their logs has to sync.
+/// One round of group commit: its waiters, and what each of their logs has to sync.
 struct CommitRound {
-    /// A log's part. Its plan is nil where everything is on disk already.
+    /// One log's work. Its plan is nil if everything is on disk already.
     private struct Part: Sendable {
         let log: any Flushable
         var depth: CommitDepth
@@ -31,8 +31,8 @@ struct CommitRound {
         }
     }
 
-    /// Gathers what is to be synced, log by log, until about `descriptors` are held; what is left of
-    /// a log, and the other logs, wait for the next round.
+    /// Collects the files to sync, log by log, until about `descriptors` are open. The rest waits for
+    /// the next round.
     mutating func plan(descriptors: Int) {
         var held = 0
         for index in parts.indices where held < descriptors {
@@ -49,9 +49,8 @@ struct CommitRound {
         }
     }
 
-    /// Writes the leader epochs of the records that were gathered: below the recovery point nothing
-    /// else brings them back. Where that fails the log's recovery point stays, and those who wait
-    /// for it hear of it.
+    /// Writes the leader epochs of the planned records, because recovery does not rebuild them below
+    /// the recovery point. If that fails, the log's recovery point stays and its waiters get the error.
     mutating func writeEpochs(_ syncs: SharedSyncs) {
         let staged = parts.indices.filter { parts[$0].epochFile != nil }
         if staged.isEmpty { return }
@@ -70,21 +69,20 @@ struct CommitRound {
         }
     }
 
-    /// Syncs that would do, one for each file.
+    /// The number of files and directories to sync.
     var syncCount: Int { parts.reduce(0) { $0 + ($1.plan?.syncCount ?? 0) } }
 
-    /// Syncs what was gathered, and no more once the directory is offline.
+    /// Syncs the planned files. It stops once the directory is offline.
     mutating func synchronize(_ syncs: SharedSyncs, isWhole: Bool) {
         let planned = parts.indices.filter { parts[$0].plan != nil }
         run(planned, files: syncCount, syncs, isWhole: isWhole) { (part) throws(LogError) in
             do throws(FileError) {
                 try part.plan?.synchronize(part.log.context.world.files)
-            } catch  where error.isMissing && part.log.isShut {
-                // Deleted meanwhile: the directory has another name, and nobody will look for the
-                // records.
+            } catch  where error.isMissing && part.log.isClosed {
+                // The log was deleted meanwhile, so its records no longer matter.
                 throw .closed(part.log.topicPartition)
             } catch  where error.isOutOfDescriptors {
-                // Only the directory had to be opened: the files are synced.
+                // The files are synced. Only the directory could not be opened.
                 part.log.noteUnsyncedNames()
                 throw .io(error)
             } catch {
@@ -93,8 +91,8 @@ struct CommitRound {
         }
     }
 
-    /// Syncs the files of the parts `chosen`: by `sync` for each of them, or with the whole file system.
-    /// With the directory offline `conclude` finds every log failed.
+    /// Syncs the `chosen` parts, each with `sync` or all with the whole file system. If the directory
+    /// is offline, `conclude` fails every log.
     private mutating func run(
         _ chosen: [Int], files: Int, _ syncs: SharedSyncs, isWhole: Bool,
         _ sync: @escaping @Sendable (Part) throws(LogError) -> Void
@@ -117,9 +115,8 @@ struct CommitRound {
         for (index, error) in errors.withLock({ $0 }) { parts[index].error = error }
     }
 
-    /// Takes note in each log of what was synced, and tells those who waited. Returns those whose
-    /// records another flush has to reach: not all of them were gathered, or what had been gathered
-    /// was cut meanwhile, and others took its place.
+    /// Raises the recovery points, and resolves the waiters. Returns those that need another round,
+    /// because the plan did not cover all of their records or a truncation replaced them.
     mutating func conclude() -> [CommitWaiter] {
         for index in parts.indices where parts[index].isGathered && parts[index].error == nil {
             do throws(LogError) {

@@ -1,23 +1,24 @@
-/// Who waits for a sync, and who is to carry it out. Decides only; `GroupCommit` acts.
+/// Decides who waits for a sync and who runs it. `GroupCommit` does the work.
 ///
-/// States: *idle*, nobody waits; *scheduled*, a background job has been asked for and has not
-/// begun, and all who wait get its round; *syncing*, one thread, the leader, carries out a round,
-/// and all in `waiting` get the next one.
-/// Inputs: waiters that join, the background job that begins, a round that ends.
+/// States:
+/// - *idle*: there are no waiters.
+/// - *scheduled*: a background job has been submitted, and will run a round for all waiters.
+/// - *syncing*: one thread, the leader, runs a round. Those in `waiting` get the next one.
 ///
-/// Invariants: nobody waits while idle; one leader at a time; while somebody waits there is a
-/// leader or a job that will lead.
-/// Bound: those who wait are threads, or requests that their connections count.
+/// Inputs: waiters join, the background job starts, a round ends.
+/// Invariants: there is at most one leader. While there are waiters, there is a leader or a scheduled
+/// job.
+/// Bound: each waiter is a thread, or a request that counts against its connection's limit.
 struct CommitRounds: Sendable {
     private enum Phase: Sendable { case idle, scheduled, syncing }
 
-    /// What one who joins has to do.
+    /// What the caller of `join` has to do.
     enum Joined {
-        /// Carry out a round for these.
+        /// Run a round for these waiters.
         case lead([CommitWaiter])
-        /// Ask for a background job.
+        /// Submit a background job.
         case schedule
-        /// Nothing: a round will come.
+        /// Nothing, because a round will follow.
         case wait
     }
 
@@ -25,9 +26,9 @@ struct CommitRounds: Sendable {
     enum Next {
         case stop
         case lead([CommitWaiter])
-        /// Wake this thread: it leads now.
+        /// Wake this thread, which is the new leader.
         case appoint(CommitTicket)
-        /// Ask for a background job.
+        /// Submit a background job.
         case schedule
     }
 
@@ -40,7 +41,7 @@ struct CommitRounds: Sendable {
         switch phase {
         case .syncing: return .wait
         case .idle, .scheduled:
-            // A job that was asked for may be long in coming: who can, goes ahead.
+            // The scheduled job may be delayed, so a thread that can block leads at once.
             if canLead {
                 phase = .syncing
                 return .lead(take())
@@ -51,27 +52,27 @@ struct CommitRounds: Sendable {
         }
     }
 
-    /// The background job begins; nil when a thread has gone ahead of it.
+    /// The background job starts. Returns nil if a thread has taken its round.
     mutating func begin() -> [CommitWaiter]? {
         guard phase == .scheduled else { return nil }
         phase = .syncing
         return take()
     }
 
-    /// No background job could be had. Returns those who then wait in vain; none when a thread has
-    /// gone ahead.
+    /// The background job was rejected. Returns the waiters that have to be failed; none if a thread
+    /// has taken the round.
     mutating func abandon() -> [CommitWaiter] {
         guard phase == .scheduled else { return [] }
         phase = .idle
         return take()
     }
 
-    /// A round is over.
+    /// A round has ended.
     ///
     /// - Parameters:
-    ///   - unresolved: those of the round that need another.
-    ///   - leader: the thread that led, nil for a background job. A thread leads until its own
-    ///     requests are resolved, a job until nobody waits.
+    ///   - unresolved: its waiters that need another round.
+    ///   - leader: the thread that led; nil for a background job. A thread leads until its own requests
+    ///     are resolved, and a job until there are no waiters.
     mutating func end(unresolved: [CommitWaiter], leader: CommitTicket?) -> Next {
         if !unresolved.isEmpty { waiting = unresolved + waiting }
         if waiting.isEmpty {
@@ -86,7 +87,7 @@ struct CommitRounds: Sendable {
         return .schedule
     }
 
-    /// Those who wait, for the round that begins.
+    /// Removes and returns the waiters for the next round.
     mutating func take() -> [CommitWaiter] {
         defer { waiting = [] }
         return waiting

@@ -1,19 +1,19 @@
 internal import ApusPrimitives
 
-/// What has to be on disk for somebody who waits.
+/// What a waiter needs on disk.
 enum CommitDepth: Sendable, Comparable {
-    /// The records, and the names of the files that hold them: a crash loses none of them.
+    /// The records, and the names of their files. A crash then loses none of them.
     case records
     /// Index entries too, so that recovery has less to scan.
     case everything
 }
 
-/// Somebody who waits until a log is on disk below `target`.
+/// A wait until a log is on disk below `target`.
 struct CommitWaiter: Sendable {
     enum Owner: Sendable {
-        /// A thread that sleeps until each of its requests is resolved; this is one of them.
+        /// One of the requests of a thread that sleeps until all of them are resolved.
         case thread(CommitTicket, request: Int)
-        /// Called once, from the thread that carried out the sync.
+        /// Called once, from the thread that ran the sync.
         case completion(@Sendable (LogError?) -> Void)
     }
 
@@ -36,9 +36,9 @@ struct CommitWaiter: Sendable {
     }
 }
 
-/// A thread's place among those who wait, for one or more requests at once.
+/// A thread's wait for one or more requests.
 ///
-/// It sleeps until all requests are resolved, or it is appointed to carry out the next round.
+/// The thread sleeps until all of them are resolved, or until it is appointed to run the next round.
 final class CommitTicket: Sendable {
     private struct State: Sendable {
         var errors: [LogError?]
@@ -64,10 +64,10 @@ final class CommitTicket: Sendable {
         if isLast { wakeUp.wake() }
     }
 
-    /// Makes the sleeping thread the one that carries out the next round.
+    /// Makes the sleeping thread the leader of the next round.
     func appoint() { wakeUp.wake() }
 
-    /// Sleeps. Returns whether the thread has been appointed; else everything is resolved.
+    /// Returns true if the thread has been appointed, and false if all requests are resolved.
     func sleep() -> Bool {
         wakeUp.sleep()
         return !isResolved

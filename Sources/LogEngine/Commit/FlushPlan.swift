@@ -1,22 +1,23 @@
 internal import ApusPrimitives
 
-/// What one flush has to sync, gathered under the log's lock and carried out without it.
+/// The files that one flush has to sync. They are collected under the log's lock, and synced without
+/// it.
 struct FlushPlan: Sendable {
-    /// All below is on disk once the plan has been carried out.
+    /// Everything below this offset is on disk once the plan has run.
     let end: Offset
     /// Nothing is left for another plan.
     let isWhole: Bool
-    let cutCount: Int
+    let truncationCount: Int
     let files: [any File]
     let directory: String?
 
-    /// The calls that `synchronize` makes.
+    /// The number of syncs that `synchronize` makes.
     var syncCount: Int { files.count + (syncsNames ? 1 : 0) }
 
-    /// The names in the log's directory are on disk, too, once the plan has been carried out.
+    /// The plan also syncs the log's directory.
     var syncsNames: Bool { directory != nil }
 
-    /// - Throws: any failure, after which nobody knows what is on disk.
+    /// After an error it is unknown what is on disk.
     func synchronize(_ system: any FileSystem) throws(FileError) {
         for file in files { try file.synchronize() }
         if let directory { try system.synchronizeDirectory(directory) }
@@ -25,9 +26,9 @@ struct FlushPlan: Sendable {
 
 /// How far a log is on disk, after a round.
 struct CommitProgress: Sendable {
-    /// All below is on disk.
+    /// Everything below this offset is on disk.
     let flushedEnd: Offset
     let start: Offset
-    /// Where the log ends, or is about to be cut.
+    /// The log end offset, or where a truncation is about to end the log.
     let end: Offset
 }

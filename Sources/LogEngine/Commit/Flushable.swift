@@ -6,7 +6,7 @@ protocol Flushable: AnyObject, Sendable {
     var topicPartition: TopicPartition { get }
     var context: DirectoryContext { get }
     /// The log is closed, or its directory is being renamed.
-    var isShut: Bool { get }
+    var isClosed: Bool { get }
 
     /// Returns nil if everything is on disk already.
     func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan?

@@ -1,23 +1,21 @@
 internal import ApusPrimitives
 
-/// The syncs of one log directory, each shared by all who wait for one.
+/// Shares the syncs of one log directory among all who wait for them.
 ///
-/// Writers that arrive while a sync runs share the next. One round covers every log that somebody
-/// waits for. It gathers what is not on disk, log by log and under each log's lock. With no such
-/// lock held it writes leader epochs and syncs, file by file or as one file system, whatever costs
-/// less. Then it takes note of that in each log and tells those who waited. `CommitRounds` has the
-/// states and who leads when.
+/// Writers that arrive during a sync share the next one. A round covers every log that has a waiter:
+/// 1. It collects each log's unsynced files, under that log's lock.
+/// 2. With no lock held, it writes the leader epochs and syncs, file by file or as one file system.
+/// 3. It raises the recovery points, and resolves the waiters.
 ///
-/// A waiter hears success only when its log's recovery point has reached its target. When a sync
-/// fails the directory goes offline, and every waiter, of this round and of later ones, hears
-/// `offline`: nothing is synced again as if it could still succeed. What keeps a single log from
-/// being gathered (a full disk, the log's end) is told to that log's waiters alone.
+/// A waiter succeeds only once its log's recovery point has reached its target. A failed sync is never
+/// retried: the directory goes offline, and all waiters get `offline`. An error in one log, such as a
+/// full disk, fails only that log's waiters.
 ///
-/// A thread that waits carries out the round itself unless another is at it, so where there is one
-/// thread only, none ever sleeps. A completion must not wait in turn.
+/// A waiting thread runs the round itself unless another one is running it (`CommitRounds`). So a
+/// program with one thread never sleeps here. A completion must not wait for a sync.
 ///
-/// The metadata log has rounds of its own, which sync file by file. A sync of the whole file system
-/// waits for everybody's dirty pages, and a quorum that waits that long loses its leader.
+/// The metadata log has its own rounds, which sync file by file. A sync of the whole file system waits
+/// for all dirty pages, and a quorum that waits that long loses its leader.
 final class GroupCommit: Sendable {
     private let world: World
     private let syncs: SharedSyncs
@@ -42,7 +40,7 @@ final class GroupCommit: Sendable {
     /// A log and the offset below which it has to be on disk.
     typealias Request = (log: any Flushable, target: Offset)
 
-    /// Returns when all logs are on disk, or will not be: an error for each that is not.
+    /// Returns when each log is on disk or has failed, with nil or an error for each request.
     func commit(_ requests: [Request], _ depth: CommitDepth) -> [LogError?] {
         guard let metadata, requests.contains(where: Self.isForMetadata) else {
             return wait(for: requests, depth)
@@ -72,8 +70,8 @@ final class GroupCommit: Sendable {
         return ticket.errors
     }
 
-    /// Calls `body` once, when the log is on disk below the target or will not be: from a
-    /// background thread, or from this one where the background takes no more work (`syncRefused`).
+    /// Calls `body` once, from a background thread, when the log is on disk or has failed. If the
+    /// background queue is full, it calls `body` at once with `syncRefused`.
     func commit(
         _ request: Request, _ depth: CommitDepth, then body: @escaping @Sendable (LogError?) -> Void
     ) {
@@ -97,31 +95,31 @@ final class GroupCommit: Sendable {
         }
     }
 
-    /// Carries out rounds until somebody else leads, or nobody waits.
+    /// Runs rounds until another thread leads, or there are no waiters.
     private func lead(_ first: [CommitWaiter], _ leader: CommitTicket?) {
         var round = first
         while true {
-            let unresolved = carryOut(round)
+            let unresolved = execute(round)
             switch rounds.withLock({ $0.end(unresolved: unresolved, leader: leader) }) {
             case .stop: return
             case .lead(let waiters): round = waiters
             case .appoint(let ticket): return ticket.appoint()
             case .schedule:
                 if schedule() { return }
-                // Nobody else can be had, so this thread goes on.
+                // The background queue is full, so this thread goes on.
                 guard let waiters = rounds.withLock({ $0.begin() }) else { return }
                 round = waiters
             }
         }
     }
 
-    /// A file that had been written has lost its descriptor: only a sync of the whole file system
-    /// is sure to hear of a failure to write it back. Without such a sync, the kernel's memory of
-    /// it, as long as it lasts, has to do.
+    /// Whether a file with unsynced writes has been closed. Only a sync of the whole file system is
+    /// sure to report its failed write-back. Without that call, we rely on the kernel to remember the
+    /// error.
     private func mustSyncAll() -> Bool { pool.takeLostTrack() }
 
     /// Returns the waiters that need another round.
-    private func carryOut(_ waiters: [CommitWaiter]) -> [CommitWaiter] {
+    private func execute(_ waiters: [CommitWaiter]) -> [CommitWaiter] {
         var round = CommitRound(waiters)
         round.plan(descriptors: pool.limit / 2)
         round.writeEpochs(syncs)

@@ -1,31 +1,30 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// What cleaning makes of one batch.
+/// What cleaning does with one batch.
 enum BatchFate: Equatable {
-    /// It goes, with its offsets.
+    /// The batch is removed.
     case drop
-    /// Byte for byte as it is.
+    /// The batch is copied unchanged.
     case keep
-    /// Only its header stays: its offsets, or its producer's last sequence number, are still
-    /// needed.
+    /// Only the header stays, because its offsets or its producer's sequence number are still needed.
     case empty
-    /// These records stay, under the same header. With a horizon, the time from which tombstones
-    /// (or the marker) of the batch may go is written into it (KIP-534).
+    /// These records stay, under the same header. `horizon` is the time from which its tombstones or
+    /// its marker may be removed (KIP-534).
     case rewrite([Record], horizon: Timestamp?)
 }
 
-/// Decides, record by record, what of a log is kept. Pure: the bytes in, the verdict out.
+/// Decides which records of a log are kept. It does no I/O.
 ///
-/// - A record stays if it is the newest of its key, or lies at or after the map's end.
-/// - A tombstone that is the newest of its key stays until the delete horizon of its batch has
-///   passed; a batch without one gets it now, `deleteRetention` from `now` on.
-/// - A record without key has no place in a compacted log and goes.
-/// - Data of aborted transactions goes whole.
-/// - A marker stays while data of its transaction is in the log. After that it gets a horizon like
-///   a tombstone, and goes when that has passed. One whose batch must stay stays whole:
-///   kafka-python and aiokafka cannot read past a control batch without a record.
-/// - While a replica lags no horizon is set, and none passes: its readers get their time, too.
+/// - A record stays if it is the newest of its key, or at or after the map's end.
+/// - A tombstone stays until its batch's delete horizon. A batch without a horizon gets one,
+///   `deleteRetention` after `now`.
+/// - A record without a key is removed.
+/// - The records of aborted transactions are removed.
+/// - A marker stays while its transaction has data in the log. Then it gets a horizon like a tombstone.
+/// - A marker whose batch must stay is not emptied, because kafka-python and aiokafka cannot read past
+///   an empty control batch.
+/// - While a replica lags, no horizon is set or applied, so that its readers get the same time.
 struct CleaningRules {
     let map: OffsetMap
     let now: Timestamp
@@ -33,7 +32,7 @@ struct CleaningRules {
     let hasLaggingReplica: Bool
     /// Bytes that one batch may expand to.
     let decompressionLimit: Int
-    /// Records dropped for want of a key.
+    /// Records that were dropped because they had no key.
     private(set) var keylessCount = 0
 
     init(
@@ -47,9 +46,7 @@ struct CleaningRules {
         self.decompressionLimit = decompressionLimit
     }
 
-    /// What becomes of a data batch.
-    ///
-    /// - Parameter mustStay: if no record stays, the header does.
+    /// - Parameter mustStay: keep the header even if no record stays.
     mutating func fate(
         ofData batch: RecordBatch, isAborted: Bool, mustStay: Bool
     ) throws(BatchError) -> BatchFate {
@@ -65,9 +62,7 @@ struct CleaningRules {
         return fate(of: batch, kept, needsHorizon: hasTombstones, mustStay)
     }
 
-    /// What becomes of a control batch.
-    ///
-    /// - Parameter isSpent: no data of its transaction is left.
+    /// - Parameter isSpent: no data of the marker's transaction is left.
     func fate(
         ofControl batch: RecordBatch, isSpent: Bool, mustStay: Bool
     ) throws(BatchError) -> BatchFate {
@@ -109,14 +104,14 @@ struct CleaningRules {
 }
 
 extension RecordBatch {
-    /// The batch with only `records` left, or none: offsets, sequence numbers, producer, epoch and
-    /// codec stay as they are.
+    /// The batch with only `records` in it. Its offsets, sequence numbers, producer, epoch and codec
+    /// are unchanged.
     func rewritten(
         keeping records: [Record], horizon: Timestamp?
     ) throws(BatchError) -> Bytes {
         var builder = RecordBatchBuilder(
             rewriting: header,
-            // Not every reader takes nothing at all for something compressed.
+            // Some clients cannot read an empty batch that is marked as compressed.
             compression: records.isEmpty ? Compression.none : nil, deleteHorizon: horizon)
         for record in records { builder.append(record) }
         do throws(CompressionError) {

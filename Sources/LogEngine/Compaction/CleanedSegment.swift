@@ -1,8 +1,7 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// What becomes of a group of segments, while it is written: a segment whose files are named
-/// `.cleaned`.
+/// The result of cleaning a group of segments, while it is written. Its files end with `.cleaned`.
 struct CleanedSegment: Sendable {
     static let suffix = ".cleaned"
 
@@ -13,11 +12,11 @@ struct CleanedSegment: Sendable {
     private var waitingBytes = 0
     private let indexInterval: Int
 
-    /// Makes the files.
+    /// Creates the files.
     ///
     /// - Parameters:
-    ///   - model: an original, whose age the new segment takes over.
-    ///   - isTransactional: transactions were aborted in the log, and may have to be noted.
+    ///   - model: the original segment whose age the new one inherits.
+    ///   - isTransactional: the log has aborted transactions, so a transaction index may be needed.
     init(
         at base: Offset, like model: Segment, indexInterval: Int, isTransactional: Bool,
         files: any FileSystem
@@ -29,11 +28,10 @@ struct CleanedSegment: Sendable {
         if isTransactional {
             segment.transactionIndex = IndexFile(newAt: segment.path(.txnindex))
         }
-        try segment.makeFiles(files)
+        try segment.createFiles(files)
     }
 
-    /// Notes a transaction that was aborted, of which data is left, and whose marker is the last
-    /// batch.
+    /// Adds an aborted transaction that still has data. Its marker must be the last batch.
     mutating func append(
         _ aborted: AbortedTransaction, _ files: any FileSystem
     ) throws(FileError) {
@@ -49,7 +47,8 @@ struct CleanedSegment: Sendable {
         waitingBytes += batch.bytes.count
     }
 
-    /// The segment for readers, until its files have their names: by the files that are open.
+    /// The segment that readers use until the files have their final names. It keeps their descriptors
+    /// open.
     var installed: Segment {
         var installed = segment
         if !hasAborted { installed.transactionIndex = nil }
@@ -65,7 +64,7 @@ struct CleanedSegment: Sendable {
         waitingBytes = 0
     }
 
-    /// Completes the files and returns when their content is on disk. Their names are not.
+    /// Completes and syncs the files, but not their directory.
     mutating func finish(_ files: any FileSystem) throws(FileError) {
         try write(files)
         try segment.appendTimeEntry(files)

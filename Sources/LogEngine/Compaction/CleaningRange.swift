@@ -1,23 +1,23 @@
 package import ApusPrimitives
 internal import ApusRecordFormat
 
-/// What of a log can be cleaned now, and how urgent that is.
+/// The part of a log that can be cleaned now, and how urgent that is.
 ///
-/// A log has three parts: clean (a round has been there), dirty, and what must stay as it is: the
-/// active segment, everything from the last stable offset or the high watermark on, and records
-/// younger than `min.compaction.lag.ms`. A segment that only in part must stay, stays whole.
+/// A log has a clean part, a dirty part and an uncleanable part. A segment is uncleanable if:
+/// - it is the active segment;
+/// - it reaches the last stable offset or the high watermark; or
+/// - it has a record younger than `min.compaction.lag.ms`.
 package struct CleaningRange: Sendable, Equatable {
     package let firstDirty: Offset
-    /// Where the segments begin that stay as they are.
+    /// The base offset of the first uncleanable segment.
     package let end: Offset
     /// Bytes of segments that begin below `firstDirty`.
     package let cleanBytes: Int
     /// Bytes of segments with something to clean.
     package let dirtyBytes: Int
-    /// By how many milliseconds the oldest dirty record is past `max.compaction.lag.ms`; 0: it is
-    /// not.
+    /// By how many milliseconds the oldest dirty record exceeds `max.compaction.lag.ms`; otherwise 0.
     package let overdue: Int64
-    /// What the checkpoint said lies outside the log, which counts as dirty from its start on.
+    /// The cleaner offset is outside the log, so the whole log counts as dirty.
     let isReset: Bool
 
     package var dirtyRatio: Double {

@@ -1,18 +1,18 @@
 package import ApusPrimitives
 
-/// What a round of cleaning may use, given by the caller. Nothing of it is kept between rounds.
+/// The memory and bandwidth that a cleaning round may use. Nothing is kept between rounds.
 package struct CleaningResources: Sendable {
     /// Memory for the offset map (`log.cleaner.dedupe.buffer.size`); 24 bytes a slot.
     package var mapBytes = 134_217_728
     /// The share of the map's slots that may be in use.
     package var mapLoadFactor = 0.9
-    /// Bytes read, and bytes written, in one piece; a larger batch takes what it needs.
+    /// Bytes that are read or written at a time, unless a batch is larger.
     package var bufferBytes = 262_144
     package var throttle = CleaningThrottle()
-    /// Asked again and again by a round: true makes it stop, and throw what it has not finished away.
+    /// Polled during a round. If it returns true, the round stops and discards its unfinished work.
     package var isCancelled: @Sendable () -> Bool = { false }
-    /// Whether a replica of the partition may lack what is committed. Tombstones and transaction markers stay
-    /// then, whatever their horizon: that replica may have the records which they put an end to.
+    /// Whether a replica of the partition may lack committed records. Tombstones and markers then stay
+    /// past their horizon, because that replica may still have the records that they delete or abort.
     package var hasLaggingReplica: @Sendable (TopicPartition) -> Bool = { _ in false }
 
     package init() {}
@@ -21,16 +21,16 @@ package struct CleaningResources: Sendable {
 /// What a round of cleaning did.
 package struct CleaningReport: Sendable, Equatable {
     package let partition: TopicPartition
-    /// The dirty part that was taken in, from here…
+    /// The start of the dirty part.
     package let firstDirty: Offset
-    /// … up to here, where the next round goes on.
+    /// Where the round stopped, and the next one starts.
     package internal(set) var end: Offset
-    /// Keys in the dirty part, and how much of the map they took, from 0 to 1.
+    /// The number of keys in the map. `mapUsage` is the fraction of the map that they filled.
     package internal(set) var keys = 0
     package internal(set) var mapUsage = 0.0
-    /// The map was full before the dirty part was through: the next round has work at once.
+    /// The map filled up before the end of the dirty part, so another round is due at once.
     package internal(set) var isMapFull = false
-    /// Bytes read of the dirty part alone, to fill the map.
+    /// Bytes that were read to fill the map.
     package internal(set) var mapBytesRead = 0
     package internal(set) var bytesRead = 0
     package internal(set) var bytesKept = 0
@@ -60,7 +60,7 @@ package struct CleaningReport: Sendable, Equatable {
 
 /// How far a round has come.
 package struct CleaningProgress: Sendable, Equatable {
-    /// Bytes gone through, twice over for the dirty part: once for the map, once to copy.
+    /// Bytes read so far. The dirty part counts twice: once for the map, and once for the copy.
     package internal(set) var bytesDone = 0
     package internal(set) var bytesInAll = 0
 }
@@ -69,12 +69,12 @@ package struct CleaningProgress: Sendable, Equatable {
 package enum CleaningState: Sendable {
     case resting
     case running(CleaningProgress)
-    /// A round met damage, or files that cannot be read. Said once; not tried again until the next
-    /// start.
+    /// A round has met damage or unreadable files. It is logged once, and not retried until the log is
+    /// repaired or the process restarts.
     case uncleanable(LogError)
 }
 
-/// A log's cleaning as its lock guards it: at most one round at a time.
+/// The cleaning state of a log. At most one round runs at a time.
 struct CleaningRecord: Sendable {
     var state = CleaningState.resting
     var last: CleaningReport?

@@ -1,25 +1,25 @@
 internal import ApusPrimitives
 
-/// Holds rounds of cleaning, all that share it together, to so many bytes a second.
+/// Limits all cleaning rounds that share it to a number of bytes per second.
 ///
-/// Bytes may be used at once and are paid for with time afterwards; a debt below 20 ms waits for
-/// more, so that small pieces cause no small sleeps.
+/// A round uses bytes first, and sleeps afterwards. It does not sleep for less than 20 ms, to avoid
+/// many short sleeps.
 package final class CleaningThrottle: Sendable {
     private static let patienceNanoseconds: Int64 = 20_000_000
 
-    /// At most about a day is owed, whatever the rate.
+    /// One call adds at most a day of sleep, whatever the rate.
     private static let longestDebtSeconds = 86_400.0
 
     private let bytesPerSecond: Double
-    /// When all that was used is paid for.
+    /// When the bytes used so far will have been paid for.
     private let paidAt = Guarded(MonotonicTime(nanoseconds: .min))
 
-    /// - Parameter bytesPerSecond: read and written bytes count alike; infinity: no limit.
+    /// - Parameter bytesPerSecond: of reads and writes together. Infinity means no limit.
     package init(bytesPerSecond: Double = .infinity) {
         self.bytesPerSecond = max(bytesPerSecond, 1)
     }
 
-    /// Counts bytes that were read or written, and blocks while too many were.
+    /// Counts bytes that were read or written, and sleeps if they exceed the rate.
     func spend(_ bytes: Int, _ clock: any Clock) {
         if bytesPerSecond == .infinity { return }
         let now = clock.monotonic()

@@ -1,12 +1,11 @@
 package import ApusPrimitives
 
-/// 128 bits that stand for a record's key: SipHash-2-4 in its long form.
+/// A 128-bit hash of a record's key: SipHash-2-4 with the long output.
 ///
-/// Two keys with the same hash would pass for one and a record would be lost. Among 2^32 keys of
-/// one round that happens by chance once in 2^65 rounds; nobody can bring it about, for the secret
-/// is drawn again for each round (Kafka's MD5 has no secret).
+/// A collision would lose a record. With 2^32 keys in a round, one happens by chance once in 2^65
+/// rounds. Nobody can provoke one, because each round draws a new secret. Kafka's MD5 has no secret.
 package struct KeyHash: Equatable {
-    /// The 128 bits that make the function one that others cannot compute.
+    /// The 128-bit key of the hash function.
     package struct Secret: Sendable {
         package let low: UInt64
         package let high: UInt64
@@ -32,7 +31,8 @@ package struct KeyHash: Equatable {
             state.absorb(key.load(at: position, as: UInt64.self).byteSwapped)
             position += 8
         }
-        // The last word: what is left, little-endian, and the length's lowest byte on top.
+        // The last word holds the remaining bytes, little-endian, with the low byte of the length on
+        // top.
         var last = UInt64(truncatingIfNeeded: key.count) << 56
         for index in position..<key.count {
             last |= UInt64(key[index]) << (8 * UInt64(index - position))
@@ -43,7 +43,7 @@ package struct KeyHash: Equatable {
     }
 }
 
-/// The four words that SipHash stirs.
+/// The four state words of SipHash.
 private struct SipState {
     private var a: UInt64
     private var b: UInt64

@@ -1,10 +1,11 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// The last that a producer wrote, as far as the log remembers it: its batch stays, if need be
-/// without records, so that recovery finds the producer's sequence number again.
+/// A producer's last batch. Cleaning keeps at least its header, so that recovery finds the producer's
+/// sequence number.
 struct LastBatch: Sendable {
-    /// nil without sequence numbers in this epoch, as with offsets in transactions: its first marker stays.
+    /// nil if the producer has no sequence numbers in this epoch, as with offsets in transactions. Its
+    /// first marker stays instead.
     let dataOffset: Offset?
     let epoch: ProducerEpoch
 

@@ -1,33 +1,33 @@
 internal import ApusPrimitives
 
-/// The newest offset of each key in the dirty part of a log, in memory of a fixed size.
+/// The newest offset of each key in the dirty part of a log, in a fixed amount of memory.
 ///
-/// A slot has 24 bytes: the key's hash, and the offset plus one (0: free). Collisions go to the
-/// next slot. All slots are one allocation, made once and never grown: at `capacity` keys a new key
-/// is refused, while known keys still move up.
+/// A slot has 24 bytes: the key's hash, and the offset plus one. Zero marks a free slot. Collisions go
+/// to the next slot. The table never grows: at `capacity` it rejects new keys, but still updates known
+/// ones.
 ///
-/// Invariants: `count <= capacity < slots`, so that every search ends at a free slot; offsets of a
-/// key never go down.
+/// Invariants: `count <= capacity < slots`, so that every search ends at a free slot. A key's offset
+/// never decreases.
 struct OffsetMap: Sendable {
     static let slotSize = 24
 
-    /// Keys it takes.
+    /// The most keys that it holds.
     let capacity: Int
     private(set) var count = 0
-    /// Every record below whose key counts is in the map: what lies at or after is not judged.
+    /// The map covers the records below this offset. Cleaning keeps all later ones.
     var end: Offset = .zero
     private let slots: Int
     private let secret: KeyHash.Secret
     private var words: [UInt64]
 
     /// - Parameters:
-    ///   - bytes: the memory it may take.
-    ///   - keys: no more than so many keys will come: memory for more is not taken.
-    ///   - loadFactor: the share of slots that may be in use, above 0 and below 1.
+    ///   - bytes: the most memory that it may use.
+    ///   - keys: an upper bound on the number of keys, so that it allocates no more than needed.
+    ///   - loadFactor: the fraction of slots that may be used, between 0 and 1.
     init(bytes: Int, expecting keys: Int, loadFactor: Double, secret: KeyHash.Secret) {
         let load = min(max(loadFactor, 0.01), 0.99)
         let affordable = max(bytes / Self.slotSize, 2)
-        // Two more than needed: one stays free, one for the rounding.
+        // Add one slot that stays free, and one for rounding.
         let needed = Double(max(keys, 0)) / load + 2
         slots = needed < Double(affordable) ? max(Int(needed), 2) : affordable
         capacity = min(max(Int(Double(slots) * load), 1), slots - 1)
@@ -35,10 +35,10 @@ struct OffsetMap: Sendable {
         words = [UInt64](repeating: 0, count: slots * 3)
     }
 
-    /// The share of what it takes that is taken.
+    /// The fraction of its capacity that is used.
     var usage: Double { Double(count) / Double(capacity) }
 
-    /// Takes note of a record. Returns false, and changes nothing, for a new key when it is full.
+    /// Adds a record. Returns false, and changes nothing, if the key is new and the map is full.
     mutating func put(_ key: Bytes, _ offset: Offset) -> Bool {
         let hash = KeyHash(key, secret)
         let slot = place(of: hash)
@@ -53,15 +53,15 @@ struct OffsetMap: Sendable {
         return true
     }
 
-    /// The newest offset of the key; nil where the dirty part does not have it.
+    /// The key's newest offset; nil if it is not in the dirty part.
     func newest(_ key: Bytes) -> Offset? {
         let stored = words[place(of: KeyHash(key, secret)) + 2]
         return stored == 0 ? nil : Offset(Int64(bitPattern: stored - 1))
     }
 
-    /// Where the key's slot begins in `words`, or the free one that it would take.
+    /// The index in `words` of the key's slot, or of the free slot that it would take.
     private func place(of hash: KeyHash) -> Int {
-        // The upper half of the product: as even as a remainder, without a division.
+        // The upper half of the product spreads keys as evenly as a remainder, without a division.
         var slot = Int(hash.first.multipliedFullWidth(by: UInt64(slots)).high)
         while true {
             let place = slot * 3

@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// What cleaning has to know of a segment before it opens it.
+/// What cleaning needs to know about a segment before it opens it.
 struct CleanableSegment: Sendable, Equatable {
     let baseOffset: Offset
     let size: Int
@@ -11,9 +11,9 @@ struct CleanableSegment: Sendable, Equatable {
 }
 
 enum SegmentGroups {
-    /// Divides neighbouring segments into groups that each fit one new segment, by their sizes
-    /// before cleaning: so many rounds do not leave many small segments. Every segment is in one
-    /// group; one that is too large already is alone.
+    /// Divides adjacent segments into groups that each fit in one segment, by their sizes before
+    /// cleaning. This keeps repeated rounds from leaving many small segments. A segment that is too
+    /// large by itself is a group of its own.
     static func divide(
         _ segments: [CleanableSegment], maxBytes: Int, maxIndexBytes: Int
     ) -> [ArraySlice<CleanableSegment>] {
@@ -24,7 +24,7 @@ enum SegmentGroups {
             var next = start + 1
             while next < segments.count {
                 let joined = sum.joined(segments[next])
-                // Indexes hold offsets as distances from the base, in 31 bits.
+                // An index entry holds an offset relative to the base offset, in 31 bits.
                 let span = segments[next].end.distance(from: sum.baseOffset) - 1
                 guard joined.size <= maxBytes, joined.offsetIndexBytes <= maxIndexBytes,
                     joined.timeIndexBytes <= maxIndexBytes,

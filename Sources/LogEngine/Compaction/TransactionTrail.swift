@@ -1,15 +1,14 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Follows the transactions of a log whose batches are shown to it in order, to tell which data was
-/// aborted and which markers nobody needs any more.
+/// Follows a log's transactions batch by batch, to find aborted data and markers that are no longer
+/// needed. It must see only batches below the last stable offset.
 ///
-/// Only decided transactions may be shown: nothing at or after the last stable offset.
-///
-/// Input: data batches and markers. State, for each producer: nothing, data of an aborted
-/// transaction seen or not yet, data of a committed one seen. A marker ends it.
+/// Inputs: data batches and markers, in order.
+/// States of a producer: no transaction; an aborted one, with or without data seen; a committed one
+/// with data seen. A marker ends each.
 struct TransactionTrail {
-    /// Aborted transactions that begin after the batches shown so far; the next one last.
+    /// The aborted transactions that start after the batches seen so far, in reverse order.
     private var upcoming: [AbortedTransaction]
     private var aborted: [ProducerID: Aborted] = [:]
     /// Producers with data of a transaction that was not aborted.
@@ -20,24 +19,23 @@ struct TransactionTrail {
         var hasData = false
     }
 
-    /// What a control batch is good for.
+    /// Whether a control batch is still needed.
     enum Marker: Equatable {
-        /// Data of its transaction is still in the log, or it is no transaction's marker. For an
-        /// abort readers need the transaction in the index, too.
+        /// Its transaction still has data in the log, or it is not a transaction marker. For an abort,
+        /// readers also need the entry in the transaction index.
         case needed(AbortedTransaction?)
-        /// No data is left that it could decide on: it goes once its delete horizon has passed.
+        /// Its transaction has no data left, so it is removed after its delete horizon.
         case spent
     }
 
-    /// - Parameter aborted: all that were aborted, in any order, as the log's `.txnindex` files
-    ///   say.
+    /// - Parameter aborted: the entries of the log's transaction indexes, in any order.
     init(aborted: [AbortedTransaction]) {
         upcoming = aborted.sorted {
             ($0.firstOffset, $0.lastOffset) > ($1.firstOffset, $1.lastOffset)
         }
     }
 
-    /// Takes note of a data batch. Returns true where its transaction was aborted.
+    /// Applies a data batch. Returns true if its transaction was aborted.
     mutating func isAborted(_ header: RecordBatchHeader) -> Bool {
         begin(upTo: header.lastOffset)
         guard header.attributes.isTransactional else { return false }
@@ -49,9 +47,9 @@ struct TransactionTrail {
         return false
     }
 
-    /// Takes note of a control batch.
+    /// Applies a control batch.
     ///
-    /// - Parameter control: its record; nil where cleaning has emptied the batch.
+    /// - Parameter control: its record; nil if cleaning has emptied the batch.
     mutating func note(_ header: RecordBatchHeader, _ control: ControlRecord?) -> Marker {
         begin(upTo: header.lastOffset)
         switch control {

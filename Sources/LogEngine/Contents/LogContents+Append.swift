@@ -1,15 +1,15 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// What the first look at an append's batches tells.
+/// What validation has learned about the batches of an append.
 private struct AppendSummary {
     let now: Timestamp
     var recordCount: Int64 = 0
     var maxTimestamp = Timestamp.none
     var lastOffset: Offset
-    /// The batch, where the append has just one, as nearly all have: it need not be read again.
+    /// Set if the append has exactly one batch, as nearly all do. It saves parsing that batch again.
     var single: RecordBatch?
-    /// What `single` says, if it is a marker.
+    /// Set if `single` is a transaction marker.
     var marker: TransactionMarker?
 }
 
@@ -48,11 +48,10 @@ extension LogContents {
             logAppendTime: logAppendTime ?? .none, logStartOffset: startOffset, duplicate: false)
     }
 
-    /// Appends batches that have their offsets and epochs, as a leader gave them.
+    /// Appends batches that already have their offsets and epochs.
     ///
-    /// Returns how many of the bytes are in the log now. Those that follow belong into another
-    /// segment, because their offsets are too far away for one. With 0 nothing has changed, and the
-    /// log has to be flushed first (see `hasCopiedGaps`).
+    /// Returns how many bytes were appended. The rest belongs in another segment, because its offsets
+    /// are too far away. Zero means that the log has to be flushed first (see `hasCopiedGaps`).
     mutating func appendAsFollower(
         _ bytes: Bytes, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
@@ -102,13 +101,13 @@ extension LogContents {
         }
     }
 
-    /// Walks over a leader's batches before anything is changed. Returns the batch that one of them
-    /// repeats.
+    /// Validates a leader's batches before anything changes. Returns the earlier batch if one of them
+    /// is a duplicate.
     private mutating func check(
         _ bytes: Bytes, _ summary: inout AppendSummary, _ configuration: LogConfiguration
     ) throws(LogError) -> ProducerEntry.Batch? {
-        // Producers as they would be after the batches already looked at. Stays empty, and costs
-        // nothing, unless several batches come at once.
+        // The producers' state after the batches checked so far. It is used only if the append has
+        // several batches.
         var staged: [ProducerID: ProducerEntry] = [:]
         var position = 0
         while position < bytes.count {
@@ -141,9 +140,8 @@ extension LogContents {
         return nil
     }
 
-    /// Asks the batch's producer, as it would be after those already looked at, whether it may be
-    /// appended; returns the batch that it repeats. Where more batches follow (`staging`), what it
-    /// changes is kept in `staged`.
+    /// Checks a batch against its producer's state, and returns the earlier batch if it is a duplicate.
+    /// If `staging`, it keeps the new state in `staged` for the batches that follow.
     private mutating func check(
         _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp, staging: Bool,
         _ staged: inout [ProducerID: ProducerEntry]
@@ -151,13 +149,13 @@ extension LogContents {
         let id = header.producerID
         let known = staged[id] ?? producers.entries[id]
         if let known {
-            switch marker.map({ known.judge($0, header) }) ?? known.judge(header) {
+            switch marker.map({ known.validate($0, header) }) ?? known.validate(header) {
             case .accept: break
             case .duplicate(let batch): return batch
             case .refuse(let error):
                 guard case .outOfOrderSequence = error, header.producerEpoch == known.epoch,
                     try recoverEarlierBatches(of: id, backTo: header.baseSequence),
-                    case .duplicate(let batch)? = producers.entries[id]?.judge(header)
+                    case .duplicate(let batch)? = producers.entries[id]?.validate(header)
                 else { throw error }
                 return batch
             }
@@ -179,7 +177,7 @@ extension LogContents {
         return nil
     }
 
-    /// Gives offsets from `first` on, and the epoch, to batches that `check` has passed.
+    /// Writes offsets from `first` on, and the leader epoch, into batches that `check` has accepted.
     private static func stamp(
         _ bytes: Bytes, _ summary: inout AppendSummary, _ first: Offset, _ epoch: LeaderEpoch,
         logAppendTime: Timestamp?
@@ -200,7 +198,7 @@ extension LogContents {
         }
     }
 
-    /// Writes stamped batches after the last one and takes note of them.
+    /// Writes stamped batches at the end of the log, and updates the state in memory.
     private mutating func write(
         _ bytes: Bytes, _ summary: AppendSummary, _ configuration: LogConfiguration
     ) throws(LogError) {
@@ -211,8 +209,8 @@ extension LogContents {
         } catch  where error.isOutOfDescriptors {
             throw .io(error)
         } catch {
-            // Part of it may be in the file. It goes, or nothing more may follow it. Of a single
-            // batch it is never the whole, so that one needs no sync.
+            // Part of the write may be in the file, and has to be removed. Part of a single batch is
+            // never a valid batch, so that case needs no sync.
             let isSynced = summary.single == nil
             try context.committing { () throws(FileError) in
                 try segments[active].restoreSize(files, isSynced: isSynced)
@@ -239,16 +237,16 @@ extension LogContents {
         }
     }
 
-    /// Takes note of a batch that is in the active segment: indexes, epochs, producers.
+    /// Updates the indexes, epochs and producers for a batch in the active segment.
     ///
-    /// - Parameter marker: what the batch says, where that has been read already.
+    /// - Parameter marker: the batch's transaction marker, if it has been parsed already.
     private mutating func note(
         _ batch: RecordBatch, _ marker: TransactionMarker?, at position: Int, now: Timestamp,
         _ configuration: LogConfiguration
     ) throws(LogError) {
         let header = batch.header
-        // The batch is in the log whatever becomes of its index entry, and the caller must not hear
-        // that it is not: entries stay in memory until they can be written.
+        // The batch is in the log by now, so a full disk must not fail the append. Index entries stay
+        // in memory until they can be written.
         try context.writingIfRoom("index entries of log \(partition)") { () throws(FileError) in
             try segments[activeIndex].note(
                 header, at: position, interval: configuration.indexIntervalBytes, files)
@@ -262,7 +260,7 @@ extension LogContents {
         if let aborted { try note(aborted) }
     }
 
-    /// Adds to the transaction index what the last batch aborted.
+    /// Adds the transaction that the last batch has aborted to the transaction index.
     private mutating func note(_ aborted: AbortedTransaction) throws(LogError) {
         if segments[activeIndex].transactionIndex == nil { hasUnsyncedNames = true }
         try context.writingIfRoom("aborted transactions of log \(partition)") {
@@ -281,7 +279,7 @@ extension LogContents {
         }
     }
 
-    /// The active segment is left, cut, idle, closed or deleted.
+    /// Called when the active segment is rolled, truncated, idle, closed or deleted.
     mutating func releaseSpaceAhead() { spaceAhead.take()?.release() }
 }
 

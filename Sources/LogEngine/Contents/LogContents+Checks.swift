@@ -59,7 +59,7 @@ extension LogContents {
         return CheckPlan(range: range, part: own, earlier: earlier, earlierStart: earlierStart)
     }
 
-    /// The segment's rest from the batch that holds `offset` on; nil where nothing is to be read.
+    /// The rest of the segment from the batch that holds `offset` on; nil if there is nothing to read.
     mutating func part(
         from offset: Offset, isClosedOnly: Bool
     ) throws(LogError) -> SegmentPart? {
@@ -70,7 +70,7 @@ extension LogContents {
         return try segments[index].part(from: target, end: end(ofSegment: index), context)
     }
 
-    /// The next offset after a damaged place that an index leads to, or else the next segment's first.
+    /// The first indexed offset after a damaged place, or else the next segment's base offset.
     mutating func offset(
         after place: SegmentPart.Place, beyond target: Offset
     ) throws(LogError) -> Offset {

@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension LogContents {
-    /// The segments from the first on that end at or below `end`, as cleaning has to know them.
+    /// The closed segments that end at or below `end`.
     mutating func cleanableSegments(upTo end: Offset) throws(LogError) -> [CleanableSegment] {
         var found: [CleanableSegment] = []
         for index in segments.indices where self.end(ofSegment: index) <= end {
@@ -23,14 +23,14 @@ extension LogContents {
         return found
     }
 
-    /// Opens a segment's file for cleaning, beside the one that readers share, and finds where the
-    /// batch that reaches `offset` begins.
+    /// Opens a segment's file for the cleaner, with a descriptor of its own. Also returns the position
+    /// of the batch that reaches `offset`.
     ///
-    /// - Throws: `cleaningAbandoned` where the segment is no longer there as it was.
+    /// - Throws: `cleaningAbandoned` if the segment has changed.
     mutating func open(
-        _ segment: CleanableSegment, at offset: Offset?, cutCount: Int
+        _ segment: CleanableSegment, at offset: Offset?, truncationCount: Int
     ) throws(LogError) -> (file: any File, position: Int) {
-        let index = try place(of: segment, cutCount: cutCount)
+        let index = try place(of: segment, truncationCount: truncationCount)
         let path = segments[index].path(.log)
         let file = try context.reading { () throws(FileError) in
             try files.open(path, .read).holding()
@@ -40,9 +40,10 @@ extension LogContents {
     }
 
     private func place(
-        of segment: CleanableSegment, cutCount: Int
+        of segment: CleanableSegment, truncationCount: Int
     ) throws(LogError) -> Int {
-        guard cutCount == self.cutCount, let index = segmentIndex(for: segment.baseOffset),
+        guard truncationCount == self.truncationCount,
+            let index = segmentIndex(for: segment.baseOffset),
             index < activeIndex, segments[index].baseOffset == segment.baseOffset,
             segments[index].size == segment.size
         else {
@@ -53,25 +54,27 @@ extension LogContents {
         return index
     }
 
-    /// The batches that must stay for their producers' sake.
+    /// The batches that cleaning must keep for their producers.
     var lastBatches: [ProducerID: LastBatch] {
         producers.entries.mapValues {
             LastBatch(dataOffset: $0.batches.last?.lastOffset, epoch: $0.epoch)
         }
     }
 
-    /// The segment whose age and place the result of a group takes over: its last one.
+    /// The last segment of a group. The cleaned result inherits its age.
     func model(
-        of group: ArraySlice<CleanableSegment>, cutCount: Int
+        of group: ArraySlice<CleanableSegment>, truncationCount: Int
     ) throws(LogError) -> Segment {
-        segments[try places(of: group, cutCount: cutCount).upperBound]
+        segments[try places(of: group, truncationCount: truncationCount).upperBound]
     }
 
     private func places(
-        of group: ArraySlice<CleanableSegment>, cutCount: Int
+        of group: ArraySlice<CleanableSegment>, truncationCount: Int
     ) throws(LogError) -> ClosedRange<Int> {
         var places: [Int] = []
-        for segment in group { places.append(try place(of: segment, cutCount: cutCount)) }
+        for segment in group {
+            places.append(try place(of: segment, truncationCount: truncationCount))
+        }
         guard let first = places.first, let last = places.last, last - first == group.count - 1
         else {
             throw .cleaningAbandoned("the segments of log \(partition) have changed")
@@ -79,15 +82,16 @@ extension LogContents {
         return first...last
     }
 
-    /// Has reads use a finished segment in the place of those it was made from. Its files are open;
-    /// `settle` follows when they have their names.
+    /// Makes readers use a cleaned segment instead of its originals. Call `settle` once its files have
+    /// their final names.
     ///
-    /// Returns the originals, and the paths of snapshots that have to go. After a throw nothing has
+    /// Returns the originals, and the paths of the snapshots to remove. After an error nothing has
     /// changed.
     mutating func install(
-        _ cleaned: CleanedSegment, inPlaceOf group: ArraySlice<CleanableSegment>, cutCount: Int
+        _ cleaned: CleanedSegment, inPlaceOf group: ArraySlice<CleanableSegment>,
+        truncationCount: Int
     ) throws(LogError) -> (originals: [Segment], snapshots: [String]) {
-        let places = try places(of: group, cutCount: cutCount)
+        let places = try places(of: group, truncationCount: truncationCount)
         let originals = Array(segments[places])
         let end = end(ofSegment: places.upperBound)
         var installed = cleaned.installed
@@ -98,12 +102,12 @@ extension LogContents {
         segments.replaceSubrange(places, with: [installed])
         positions.clear()
         checkAll()
-        // They may tell of an open transaction whose marker the result no longer holds: replayed
-        // from there, it would stay open for ever.
+        // These snapshots may list an open transaction whose marker has been removed. A replay from
+        // them would keep it open for ever.
         return (originals, forgetSnapshots { $0 < end })
     }
 
-    /// Takes note that the files of an installed segment have the names of a segment in use.
+    /// Call this once the files of an installed segment have their final names.
     mutating func settle(_ cleaned: CleanedSegment) {
         let made = cleaned.segment
         guard let index = segmentIndex(for: made.baseOffset) else { return }

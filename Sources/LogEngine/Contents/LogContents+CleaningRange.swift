@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 
 extension LogContents {
-    /// - Parameter checkpoint: up to where the log was cleaned before; nil: never.
+    /// - Parameter checkpoint: the cleaner offset; nil if the log has never been cleaned.
     mutating func cleaningRange(
         checkpoint: Offset?, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> CleaningRange {
@@ -18,11 +18,11 @@ extension LogContents {
             overdue: try overdue(from: first, now, configuration), isReset: !fits)
     }
 
-    /// The number of the first segment that must stay as it is.
+    /// The index of the first uncleanable segment.
     private mutating func firstUncleanable(
         from first: Int, _ now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
-        // Not above the high watermark, either.
+        // The last stable offset is never above the high watermark.
         var last = min(segmentIndex(for: lastStableOffset) ?? 0, activeIndex)
         guard let youngest = configuration.youngestCleanable(at: now), first < last else {
             return last
@@ -46,7 +46,7 @@ extension LogContents {
                 oldest = min(oldest, start)
             }
         }
-        // Of a segment without timestamps nobody knows the age.
+        // The age of segments without timestamps is unknown.
         if oldest.rawValue == .max { return 0 }
         let (age, overflow) = now.rawValue.subtractingReportingOverflow(oldest.rawValue)
         return overflow || age < lag ? 0 : age - max(lag, 0)

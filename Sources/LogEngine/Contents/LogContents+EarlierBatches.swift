@@ -21,8 +21,9 @@ private struct BackwardSearch {
 /// A snapshot holds only a producer's last batch, but the producer may retry any of its last five. The earlier ones
 /// are looked up in the log when a retry asks for them, so that opening a log does not pay for it.
 extension LogContents {
-    /// Adds the batches to a producer's entry that its snapshot left out, back to the one that starts at `sequence`.
-    /// Returns whether that one is known now. After a search that ends without it, there is no other for this producer.
+    /// Adds the batches that a producer's snapshot left out, back to the one that starts at `sequence`.
+    /// Returns whether it has found that one. After a failed search, there are no more searches for
+    /// this producer.
     mutating func recoverEarlierBatches(
         of id: ProducerID, backTo sequence: Int32
     ) throws(LogError) -> Bool {

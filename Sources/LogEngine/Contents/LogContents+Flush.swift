@@ -1,8 +1,8 @@
 internal import ApusPrimitives
 
 extension LogContents {
-    /// Whether `flush.messages` asks for a flush after an append. A repeated batch whose first
-    /// append is still being flushed has to wait for that, too.
+    /// Whether `flush.messages` asks for a flush after an append. A duplicate has to wait too, if the
+    /// original has not been flushed yet.
     func isFlushDue(after result: AppendResult, _ configuration: LogConfiguration) -> Bool {
         if result.duplicate {
             return configuration.flushMessages == 1 && result.lastOffset >= recoveryPoint
@@ -10,19 +10,18 @@ extension LogContents {
         return unflushedRecords >= configuration.flushMessages
     }
 
-    /// Gathers what is not known to be on disk; nil when there is nothing. The leader epochs are
-    /// written by `Log.stageEpochs`.
+    /// Collects the files that may have unsynced changes; nil if there are none. `Log.stageEpochs`
+    /// writes the leader epochs.
     ///
-    /// Down to the records only, index entries stay in memory until enough wait to be worth their
-    /// own sync: who recovers makes them again.
+    /// At the depth `records`, pending index entries stay in memory, because recovery can rebuild them.
     ///
-    /// - Parameter descriptors: with about so many files the plan is full. It then ends with a
-    ///   segment, and those after it are left for the next plan.
+    /// - Parameter descriptors: the plan ends after the segment with which it reaches this many files.
+    ///   The other segments are left for the next plan.
     mutating func planFlush(
         _ depth: CommitDepth, descriptors: Int
     ) throws(LogError) -> FlushPlan? {
-        // Below the recovery point nothing brings aborted transactions back. A full disk fails the
-        // flush.
+        // Recovery does not rebuild aborted transactions below the recovery point. So a full disk fails
+        // the flush here.
         try context.writing { () throws(FileError) in
             for index in (segmentIndex(for: recoveryPoint) ?? 0)..<segments.count {
                 try segments[index].writeAborted(files)
@@ -33,7 +32,8 @@ extension LogContents {
         if epochs.isDirty(logEnd: endOffset) { hasUnsyncedNames = true }
         let isBehind = recoveryPoint < endOffset
         let first = isBehind ? segmentIndex(for: recoveryPoint) ?? 0 : segments.count
-        // Also where no record is missing: what was cut off must not come back.
+        // This includes truncated segments without new records, so that the removed records do not come
+        // back.
         let unsynced = segments.indices.filter { $0 >= first || segments[$0].isUnsynced }
         guard !unsynced.isEmpty || hasUnsyncedNames || !unsyncedSnapshots.isEmpty else {
             return nil
@@ -41,8 +41,8 @@ extension LogContents {
         let (plan, segmentCount, snapshotCount) = try context.reading { () throws(FileError) in
             try gather(unsynced, descriptors: descriptors)
         }
-        // What arrives while the plan is carried out is for the next one. Keep this last: from here
-        // on what was handed out counts as synced, so nothing below may throw.
+        // Keep this last. From here on these files count as synced, so nothing below may throw. Later
+        // changes are for the next plan.
         for index in unsynced.prefix(segmentCount) { segments[index].noteSync() }
         unsyncedSnapshots.removeFirst(snapshotCount)
         if !plan.isWhole { return plan }
@@ -52,8 +52,8 @@ extension LogContents {
         return plan
     }
 
-    /// Opens the files of the segments `unsynced` and the snapshots before their ends, in the order
-    /// of the log, until the plan is full. Returns how many of each are in it.
+    /// Opens the files of the `unsynced` segments and their snapshots, oldest first, until the plan is
+    /// full. Returns how many of each it holds.
     private mutating func gather(
         _ unsynced: [Int], descriptors: Int
     ) throws(FileError) -> (plan: FlushPlan, segments: Int, snapshots: Int) {
@@ -61,7 +61,7 @@ extension LogContents {
         var end = endOffset
         var segmentCount = 0
         for index in unsynced {
-            // Each segment may bring a snapshot.
+            // Allow for one snapshot per segment.
             if segmentCount > 0, open.count + segmentCount >= descriptors {
                 end = segments[index].baseOffset
                 break
@@ -76,37 +76,38 @@ extension LogContents {
             open.append(try files.open(path, .readWrite).holding())
         }
         let plan = FlushPlan(
-            end: end, isWhole: segmentCount == unsynced.count, cutCount: cutCount, files: open,
+            end: end, isWhole: segmentCount == unsynced.count, truncationCount: truncationCount,
+            files: open,
             directory: hasUnsyncedNames ? directory : nil)
         return (plan, segmentCount, snapshots.count)
     }
 
-    /// Writes index entries that wait in memory. A full disk does not stop a flush: recovery makes
-    /// again what is missing.
+    /// Writes the pending index entries. A full disk does not fail the flush, because recovery can
+    /// rebuild them.
     mutating func writeIndexesIfRoom() throws(LogError) {
         try context.writingIfRoom("index entries of log \(partition)") { () throws(FileError) in
             for index in segments.indices { try segments[index].writeIndexesIfPending(files) }
         }
     }
 
-    /// Takes note that a plan was carried out.
+    /// Raises the recovery point after a plan has run.
     mutating func finish(_ plan: FlushPlan) {
-        // What was synced may have been cut meanwhile, and other records be in its place.
-        guard plan.cutCount == cutCount else { return }
+        // A truncation may have replaced the synced records meanwhile.
+        guard plan.truncationCount == truncationCount else { return }
         let reached = min(plan.end, endOffset, recoveryCeiling ?? plan.end)
         recoveryPoint = max(recoveryPoint, reached)
     }
 
-    /// - Parameter plan: what was carried out; nil where nothing had to be.
+    /// - Parameter plan: the plan that has run; nil if there was nothing to sync.
     func commitProgress(after plan: FlushPlan?) -> CommitProgress {
-        // What a plan leaves for the next one may lie below the recovery point: a cut changed it.
+        // After a truncation, the segments left for the next plan may be below the recovery point.
         let left = plan.flatMap { $0.isWhole ? nil : $0.end } ?? recoveryPoint
         return CommitProgress(
             flushedEnd: min(left, recoveryPoint), start: startOffset,
             end: min(endOffset, recoveryCeiling ?? endOffset))
     }
 
-    /// Lets go of descriptors that have not been used since the last call, and of reserved blocks.
+    /// Closes the files that were not used since the last call, and frees reserved blocks.
     mutating func closeIdleFiles() throws(LogError) {
         if spaceAhead?.isStalled == true { releaseSpaceAhead() }
         try context.writing { () throws(FileError) in
@@ -116,7 +117,7 @@ extension LogContents {
 
     /// Whether housekeeping has to flush the log.
     func isFlushDue(_ configuration: LogConfiguration) -> Bool {
-        // Segments that were left are flushed, so that recovery has little to scan.
+        // Rolled segments are flushed, so that recovery has little to scan.
         if recoveryPoint < segments[activeIndex].baseOffset { return true }
         guard let since = unflushedSince else { return false }
         let due = since.adding(milliseconds: configuration.flushMilliseconds)

@@ -32,7 +32,7 @@ extension LogContents {
             if next.distance(from: base) > Int64(Int32.max) { continue }
             var end = base
             do throws(LogError) {
-                end = max(try segments[index].measureTail(context), base)
+                end = max(try segments[index].findEnd(context), base)
             } catch .corrupt {}
             if end < next { gaps.append(max(end, start)..<next) }
         }

@@ -2,37 +2,37 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension LogContents {
-    /// Fills the producer table from a snapshot and from the headers of the batches after it.
+    /// Fills the producer table from a snapshot, and from the batch headers after it.
     ///
-    /// The snapshot is the newest one below the high watermark: it says nothing of transactions
-    /// that were decided before it, and those count until their markers are replicated.
+    /// It uses the newest snapshot below the high watermark. A snapshot omits finished transactions,
+    /// and those hold back the last stable offset until their markers are replicated.
     mutating func rebuildProducers(now: Timestamp) throws(LogError) {
         let bound = min(highWatermark ?? endOffset, endOffset)
         let start = try loadProducers(atMost: bound, now: now)
-        try replayProducers(from: start, to: segments.count, remaking: 0..<0, now: now)
+        try replayProducers(from: start, to: segments.count, rebuilding: 0..<0, now: now)
         producers.snapshotOffset = snapshots.last ?? .none
     }
 
-    /// Makes the transaction indexes of segments `range` again from their batches. The producer
-    /// table is as of the range's end afterwards.
-    mutating func remakeTransactionIndexes(
+    /// Rebuilds the transaction indexes of the segments in `range`. Afterwards the producer table is as
+    /// of the end of that range.
+    mutating func rebuildTransactionIndexes(
         _ range: Range<Int>, now: Timestamp
     ) throws(LogError) {
         let base = segments[range.lowerBound].baseOffset
         let start = try loadProducers(atMost: min(highWatermark ?? base, base), now: now)
-        try replayProducers(from: start, to: range.upperBound, remaking: range, now: now)
+        try replayProducers(from: start, to: range.upperBound, rebuilding: range, now: now)
         producers.snapshotOffset = snapshots.last ?? .none
     }
 
-    /// Fills the producer table from the newest snapshot at or below `bound` that can be read.
-    /// Returns the offset it stands for: where there is none, that of the first batch there is,
-    /// also below the log's start, for its producer goes on from it.
+    /// Fills the producer table from the newest readable snapshot at or below `bound`, and returns its
+    /// offset. Without one it returns the first base offset, because batches below the log start offset
+    /// also count for their producers.
     private mutating func loadProducers(
         atMost bound: Offset, now: Timestamp
     ) throws(LogError) -> Offset {
         producers.removeAll()
-        // What the first segment's snapshot tells of is nowhere else any more, and was replicated:
-        // retention deletes nothing above the high watermark, whose checkpoint may be older.
+        // The first segment's snapshot is the only record of the deleted batches. They were replicated,
+        // because retention stops at the high watermark, even if its checkpoint is older.
         let bound = max(bound, segments[0].baseOffset)
         while let newest = snapshots.last(where: { $0 <= bound }) {
             if let entries = try readSnapshot(newest) {
@@ -54,22 +54,22 @@ extension LogContents {
         do {
             return try ProducerSnapshot.decode(bytes)
         } catch {
-            // Not lost data: the batches say the same. A crash may leave half a snapshot.
+            // A crash may leave a partial snapshot. Nothing is lost, because the batches are replayed
+            // instead.
             context.world.log(.warn, "producer snapshot \(path) is not used: \(error)")
             return nil
         }
     }
 
-    /// Takes note of the producers' batches from `start` to the end of segment `end - 1`. The
-    /// transaction indexes of the segments in `remade` are recreated on the way, and the snapshots
-    /// between them.
+    /// Replays the batches from `start` through segment `end - 1` into the producer table. It also
+    /// rebuilds the transaction indexes of the segments in `rebuilt`, and the snapshots between them.
     private mutating func replayProducers(
-        from start: Offset, to end: Int, remaking remade: Range<Int>, now: Timestamp
+        from start: Offset, to end: Int, rebuilding rebuilt: Range<Int>, now: Timestamp
     ) throws(LogError) {
         guard let first = segmentIndex(for: start) else { return }
         let files = files
         for index in first..<max(first, end) {
-            if remade.contains(index), index > remade.lowerBound {
+            if rebuilt.contains(index), index > rebuilt.lowerBound {
                 let base = segments[index].baseOffset
                 try context.writingIfRoom("producers of log \(partition) as of \(base)") {
                     () throws(FileError) in
@@ -79,11 +79,11 @@ extension LogContents {
             var aborted = segments[index].freshTransactionIndex()
             try replayProducers(ofSegment: index, from: start, now: now) {
                 (transaction) throws(FileError) in
-                guard remade.contains(index) else { return }
+                guard rebuilt.contains(index) else { return }
                 aborted.append(transaction)
                 if aborted.isPendingFull { try aborted.writePending(files) }
             }
-            if remade.contains(index) {
+            if rebuilt.contains(index) {
                 try context.writing { () throws(FileError) in
                     try segments[index].adopt(aborted, files)
                 }

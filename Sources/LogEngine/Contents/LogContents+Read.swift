@@ -2,7 +2,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension LogContents {
-    /// Finds the bytes to answer a fetch with. See `Log.read` for the contract.
+    /// Finds the bytes for a fetch. See `Log.read` for the contract.
     mutating func read(
         from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool, withTrust: Bool
     ) throws(LogError) -> LogSlice {
@@ -12,7 +12,7 @@ extension LogContents {
         ).slice
     }
 
-    /// As `read`, with the number of the segment that the slice is of.
+    /// Like `read`, and also returns the index of the slice's segment.
     mutating func locateSlice(
         from offset: Offset, upTo bound: Offset?, maxBytes: Int, minOneBatch: Bool, withTrust: Bool
     ) throws(LogError) -> (slice: LogSlice, segment: Int?) {
@@ -36,7 +36,7 @@ extension LogContents {
             if first == nil {
                 first = try segments[index].batch(at: position, context)?.sizeInBytes
             }
-            // A part of the first batch would be of no use: a reader could not get past it.
+            // A reader could never get past a partial first batch.
             if let first, count < first { count = minOneBatch ? first : 0 }
         }
         let isWhole = position + count == stop
@@ -70,8 +70,8 @@ extension LogContents {
             isTruncatedByLimit: isTruncated)
     }
 
-    /// The segment and position of the first batch that reaches `offset`, and the batch's size
-    /// where the search has seen it.
+    /// The segment and position of the first batch that reaches `offset`, and its size if the search
+    /// has read its header.
     private mutating func locateStart(
         _ offset: Offset
     ) throws(LogError) -> (index: Int, position: Int, size: Int?)? {
@@ -102,8 +102,8 @@ extension LogContents {
 
     // MARK: By time
 
-    /// The batch to open for the first record at or after a time, if there is one at `lowest` or
-    /// after it. Unless headers are believed, that record may turn out not to be in it.
+    /// The batch that should hold the first record at or after `timestamp`, from offset `lowest` on.
+    /// Unless `believingHeaders` is set, it may turn out to hold none.
     mutating func locate(
         timestamp: Timestamp, from lowest: Offset, believingHeaders: Bool
     ) throws(LogError) -> RecordBatch? {
@@ -122,7 +122,7 @@ extension LogContents {
         return nil
     }
 
-    /// The batch that has the log's greatest timestamp (KIP-734), the first of several.
+    /// The first batch that has the log's greatest timestamp (KIP-734).
     mutating func locateMaxTimestamp() throws(LogError) -> RecordBatch? {
         var best: (index: Int, mark: Segment.TimeMark)?
         for index in segments.indices where end(ofSegment: index) > startOffset {

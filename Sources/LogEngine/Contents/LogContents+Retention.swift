@@ -4,27 +4,29 @@ internal import Synchronization
 extension LogContents {
     /// Moves the log's start past the segments that retention no longer keeps. Returns how many
     /// segments can be deleted now.
-    mutating func retire(
+    mutating func advanceStartByRetention(
         now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
-        var doomed = try countDoomed(
+        var deletable = try countDeletable(
             now: now, byAge: byAge, highWatermark: highWatermark, configuration)
-        if doomed == segments.count, try !rollForDeletion(now: now, configuration) { doomed -= 1 }
-        if doomed == 0 { return 0 }
-        let start = segments[doomed].baseOffset
+        if deletable == segments.count, try !rollForDeletion(now: now, configuration) {
+            deletable -= 1
+        }
+        if deletable == 0 { return 0 }
+        let start = segments[deletable].baseOffset
         context.world.log(
             .info,
             "log \(partition) starts at \(max(startOffset, start)) now: "
-                + "\(doomed) segments deleted")
+                + "\(deletable) segments deleted")
         try advanceStart(to: start)
-        return doomed
+        return deletable
     }
 
-    /// Begins a segment so that all others can be deleted. Returns false if the disk has no room even for
-    /// an empty file.
+    /// Rolls the active segment so that all older ones can be deleted. Returns false if the disk has no
+    /// room even for an empty file.
     ///
-    /// On a full disk it leaves out what takes space. The old segment needs no more index entries, and
-    /// the producers' snapshot stays an empty file until `writeOwedSnapshot`.
+    /// On a full disk it skips the steps that need space. The old segment gets no more index entries,
+    /// and the producer snapshot stays an empty file until `writeOwedSnapshot`.
     private mutating func rollForDeletion(
         now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
@@ -44,34 +46,40 @@ extension LogContents {
         return true
     }
 
-    /// How many segments retention no longer keeps: those wholly below the start, and with
-    /// `cleanup.policy=delete` those too old or too many. Nothing at or above `highWatermark` goes.
-    mutating func countDoomed(
+    /// How many of the oldest segments can be deleted:
+    ///
+    /// - those that end at or below the log start offset;
+    /// - with `cleanup.policy=delete`, those beyond `retention.ms` or `retention.bytes`.
+    ///
+    /// A segment with records at or above `highWatermark` always stays.
+    mutating func countDeletable(
         now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
-        var doomed = 0
+        var deletable = 0
         var excess = Int64.max
         let bySize = configuration.retentionBytes >= 0
         if bySize { excess = Int64(sizeInBytes) - configuration.retentionBytes }
-        while doomed < segments.count, end(ofSegment: doomed) <= highWatermark {
-            let size = Int64(segments[doomed].size)
-            let isLast = doomed == activeIndex
-            // An empty active segment is where the log goes on.
+        while deletable < segments.count, end(ofSegment: deletable) <= highWatermark {
+            let size = Int64(segments[deletable].size)
+            let isLast = deletable == activeIndex
+            // The log needs an active segment.
             if isLast, size == 0 { break }
             // A follower's active segment never expires, so it goes once the start has passed it.
             // On a full disk no append can close the active segment, so the same holds there.
-            var isDoomed =
-                end(ofSegment: doomed) <= startOffset
+            var isDeletable =
+                end(ofSegment: deletable) <= startOffset
                 && (!isLast || !byAge || context.isFull.load(ordering: .relaxed))
             if configuration.cleanup.contains(.delete) {
-                isDoomed = isDoomed || (bySize && excess >= size)
-                if !isDoomed, byAge { isDoomed = try isExpired(doomed, now: now, configuration) }
+                isDeletable = isDeletable || (bySize && excess >= size)
+                if !isDeletable, byAge {
+                    isDeletable = try isExpired(deletable, now: now, configuration)
+                }
             }
-            if !isDoomed { break }
+            if !isDeletable { break }
             excess -= size
-            doomed += 1
+            deletable += 1
         }
-        return doomed
+        return deletable
     }
 
     private mutating func isExpired(
@@ -82,13 +90,12 @@ extension LogContents {
             try warnOfFuture(inSegment: index, now: now, oldest: oldest)
             return false
         }
-        // Records are not to go because of a bit that flipped in an index.
+        // Do not delete records because of a flipped bit in the time index.
         try segments[index].confirmLatestMark(context)
         return try latestTimestamp(ofSegment: index, now: now) < oldest
     }
 
-    /// Says, once a day, which segment retention has to keep although its file is old: it holds a
-    /// record from the future.
+    /// Warns once a day if a timestamp in the future keeps retention from deleting an old file.
     private mutating func warnOfFuture(
         inSegment index: Int, now: Timestamp, oldest: Timestamp
     ) throws(LogError) {
@@ -97,7 +104,7 @@ extension LogContents {
         guard try latestTimestamp(ofSegment: index, now: now) > now,
             try modified(ofSegment: index, now: now) < oldest
         else { return }
-        // Not for a bit that flipped in an index, which this corrects.
+        // The timestamp may come from a flipped bit in the index. This corrects that.
         try segments[index].confirmLatestMark(context)
         let latest = try latestTimestamp(ofSegment: index, now: now)
         if latest <= now { return }
@@ -113,14 +120,14 @@ extension LogContents {
 
     private static let day: Int64 = 86_400_000
 
-    /// The earliest time at which retention may find a segment too old, or has to say that it
-    /// cannot delete it, if nothing is appended.
+    /// The earliest time at which retention may delete a segment or warn about one, if nothing is
+    /// appended.
     mutating func nextExpiry(
         now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Timestamp {
         let kept = configuration.retentionMilliseconds
         guard kept >= 0, configuration.cleanup.contains(.delete) else { return Timestamp(.max) }
-        // Segments go oldest first.
+        // Segments are deleted oldest first.
         let latest = try latestTimestamp(ofSegment: 0, now: now)
         let expiry = latest.later(by: kept)
         if latest <= now { return expiry }
@@ -128,19 +135,19 @@ extension LogContents {
         return min(expiry, max(warning, now.later(by: Self.day)))
     }
 
-    /// Takes the oldest segment out of the log if it lies wholly below the log's start. Its files
-    /// are for the caller to move away.
+    /// Removes the oldest segment from the log if it is wholly below the log start offset. The caller
+    /// deletes its files.
     mutating func removeOldest() -> Segment? {
         guard segments.count > 1, segments[1].baseOffset <= startOffset else { return nil }
         return segments.removeFirst()
     }
 
-    /// Takes note that the segments that went are gone on disk, too. Returns the paths of snapshots
-    /// that nobody needs any more.
+    /// Call this once the deletion of segments is durable. Returns the paths of the snapshots that are
+    /// no longer needed.
     mutating func finishDeletion() -> [String] {
         let first = segments[0].baseOffset
-        // Not the start: records of this segment may lie below it and not be on disk. Not before:
-        // a segment that came back would count as flushed.
+        // Use the base offset, because records below the log start offset may be unflushed. Do it only
+        // now, because a segment that a crash brought back would count as flushed.
         recoveryPoint = max(recoveryPoint, first)
         checkAll()
         return forgetSnapshots { $0 < first }
@@ -158,8 +165,8 @@ extension LogContents {
         return []
     }
 
-    /// Moves the log's start up; what lies below can no longer be read, and its segments go with
-    /// the next retention. Nothing happens when the log starts there or later already.
+    /// Moves the log start offset up to `offset`, unless it is there or higher already. The next
+    /// retention deletes the segments below it.
     mutating func advanceStart(to offset: Offset) throws(LogError) {
         guard offset <= endOffset else {
             throw .offsetOutOfRange(requested: offset, start: startOffset, end: endOffset)

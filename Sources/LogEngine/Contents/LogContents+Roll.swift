@@ -2,8 +2,8 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension LogContents {
-    /// Whether the append would make the active segment too large, too old, or leave its indexes no
-    /// room (Kafka's rules).
+    /// Whether the append would make the active segment too large or too old, or fill its indexes.
+    /// These are Kafka's rules.
     mutating func isRollDue(
         forBytes count: Int, maxTimestamp: Timestamp, lastOffset: Offset, now: Timestamp,
         _ configuration: LogConfiguration
@@ -19,12 +19,12 @@ extension LogContents {
         return try areIndexesFull(active, configuration)
     }
 
-    /// Begins a segment for batches whose offsets go from `firstOffset` to `lastOffset`.
+    /// Rolls a new segment for batches with the offsets from `firstOffset` to `lastOffset`.
     mutating func roll(
         forOffsetsFrom firstOffset: Offset, to lastOffset: Offset, now: Timestamp,
         _ configuration: LogConfiguration
     ) throws(LogError) {
-        // A follower may have to jump further than a segment reaches.
+        // A follower may have to skip more offsets than one segment can hold.
         let isJump = Int32(exactly: lastOffset.distance(from: endOffset)) == nil
         try roll(at: isJump ? firstOffset : endOffset, now: now, configuration)
         guard segments[activeIndex].relative(lastOffset) != nil else {
@@ -32,8 +32,8 @@ extension LogContents {
         }
     }
 
-    /// Age counts in the records' own time, from the first batch on; by the clock without
-    /// timestamps.
+    /// A segment's age is the time between its first batch and the new one. Without timestamps, the
+    /// clock is used.
     private mutating func isOld(
         _ index: Int, maxTimestamp: Timestamp, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
@@ -60,12 +60,12 @@ extension LogContents {
         }
     }
 
-    /// Leaves a segment that this process has had for longer than `segment.ms`, without waiting for
-    /// an append. On a full disk that waits for a later call.
+    /// Rolls a segment that this process has had for longer than `segment.ms`, without waiting for an
+    /// append. On a full disk it does nothing.
     mutating func rollIfAged(now: Timestamp, _ configuration: LogConfiguration) throws(LogError) {
         let active = activeIndex
         guard segments[active].size > 0 else { return }
-        // By the clock: records may carry any time, and old ones would roll a segment each time.
+        // Use the clock. With old timestamps in the records, every call would roll.
         let (age, overflow) = now.rawValue.subtractingReportingOverflow(
             segments[active].created.rawValue)
         if !overflow, age > configuration.largestSegmentAge - segments[active].jitter {
@@ -75,14 +75,13 @@ extension LogContents {
         }
     }
 
-    /// Leaves the active segment and begins one at `base`. After a throw for want of space the log
-    /// is as it was.
+    /// Closes the active segment and starts one at `base`. If the disk is full, the log is unchanged.
     mutating func roll(
         at base: Offset, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) {
         let active = activeIndex
         if segments[active].baseOffset == base {
-            // Empty, so there is nothing to leave.
+            // The active segment is empty and starts there already.
             guard segments[active].size > 0 else { return }
             throw .offsetsExhausted(base)
         }
@@ -111,12 +110,13 @@ extension LogContents {
         checkEnd()
     }
 
-    /// Writes the producers' state as of the log's end, unless that was done.
+    /// Writes a producer snapshot at the log end offset, unless a current one exists.
     mutating func takeSnapshot() throws(FileError) {
         if endOffset > producers.snapshotOffset { return try writeSnapshot(at: endOffset) }
-        // Else expired producers would come back at the next start, and take the memory of other logs' living ones.
+        // Rewrite it, or expired producers would come back at the next start and use up the memory for
+        // active ones.
         guard producers.hasShrunk, snapshots.last == endOffset else { return }
-        // In one step: nothing else may tell of the other producers any more.
+        // Replace it atomically, because it may be the only record of the other producers.
         try files.replace(
             path(LogFileName.name(endOffset, .snapshot)),
             with: ProducerSnapshot.encode(producers.sorted))
@@ -124,14 +124,14 @@ extension LogContents {
         hasUnsyncedNames = true
     }
 
-    /// Writes the producers' state as of `offset`, which is after all earlier snapshots.
+    /// Writes a producer snapshot at `offset`, which must be above all earlier snapshots.
     mutating func writeSnapshot(at offset: Offset) throws(FileError) {
         let path = path(LogFileName.name(offset, .snapshot))
         let file = try files.open(path, .replace)
         do throws(FileError) {
             try file.write(ProducerSnapshot.encode(producers.sorted), at: 0)
         } catch {
-            // Nothing else would remove the part that was written.
+            // Nothing else would remove the partial file.
             if error.isNoSpace, !snapshots.contains(offset) { try? files.remove(path) }
             throw error
         }

@@ -1,6 +1,6 @@
 internal import ApusPrimitives
 
-/// A segment that counts as old by its batches' headers, though its file is young.
+/// A segment whose batch headers say that it is old, although its file has changed recently.
 struct DoubtfulSegment: Sendable {
     let baseOffset: Offset
     let path: String
@@ -17,7 +17,7 @@ extension LogContents {
             guard case .unread(let modified) = segments[index].recordTimes, modified >= limit else {
                 continue
             }
-            // A bit that flipped in an index is found without reading all records.
+            // This finds a flipped bit in the index without reading all records.
             try segments[index].confirmLatestMark(context)
             if try latestTimestamp(ofSegment: index, now: limit) >= limit { return nil }
             return DoubtfulSegment(
@@ -26,8 +26,8 @@ extension LogContents {
         return nil
     }
 
-    /// The greatest timestamp of a segment's records; where they have none, or not all of them can
-    /// be read, when its file last changed.
+    /// The greatest timestamp of a segment's records. If they have none, or some cannot be read, the
+    /// file's modification time counts too.
     mutating func latestTimestamp(
         ofSegment index: Int, now: Timestamp
     ) throws(LogError) -> Timestamp {
@@ -45,8 +45,8 @@ extension LogContents {
         }
     }
 
-    /// Whether a segment may hold a record of `timestamp` or later: by its batches' headers, or
-    /// because these may be wrong and it was written to since.
+    /// Whether a segment may hold a record of `timestamp` or later. If its headers may be wrong, the
+    /// file's modification time counts too.
     mutating func mayHold(
         _ timestamp: Timestamp, inSegment index: Int
     ) throws(LogError) -> Bool {

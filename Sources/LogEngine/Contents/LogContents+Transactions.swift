@@ -8,7 +8,7 @@ extension LogContents {
             highWatermark == nil
             ? producers.transactions.firstOpenOffset : producers.transactions.firstUnstableOffset
         guard let unstable = first else { return mark }
-        // What was deleted is no longer waited for.
+        // A transaction does not hold readers back below the log start offset.
         return min(mark, max(unstable, startOffset))
     }
 
@@ -16,11 +16,10 @@ extension LogContents {
         let oldest = producers.transactions.oldestProducer ?? .none
         return ProducerSummary(
             count: producers.entries.count, lastStableOffset: lastStableOffset,
-            silentSince: producers.entries[oldest]?.lastHeard)
+            silentSince: producers.entries[oldest]?.lastSeen)
     }
 
-    /// The aborted transactions that reach into the offsets from `first` to below `end`, in the
-    /// order of their markers. See `Log.abortedTransactions`.
+    /// See `Log.abortedTransactions`.
     mutating func abortedTransactions(
         from first: Offset, upTo end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
@@ -45,7 +44,7 @@ extension LogContents {
             from: offset, upTo: stable, maxBytes: maxBytes, minOneBatch: minOneBatch,
             withTrust: withTrust)
         guard let region = slice.region, let segment,
-            // Most logs never see a transaction: where the slice ends need not be found out then.
+            // Most logs have no aborted transaction, and skip the search for the slice's end.
             segments[segment...].contains(where: { $0.transactionIndex != nil })
         else {
             return CommittedSlice(slice: slice, aborted: [])

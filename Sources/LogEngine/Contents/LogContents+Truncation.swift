@@ -1,27 +1,28 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Where a log is to be cut.
-struct LogCut: Sendable {
-    /// The number of the segment that becomes the last one.
+/// Where a truncation ends the log.
+struct TruncationPoint: Sendable {
+    /// The index of the segment that becomes the active one.
     let segment: Int
-    /// Where in its file the first batch begins that goes.
+    /// The position of the first batch that is removed.
     let position: Int
     /// The offset after the last batch that stays.
     let lastBatchEnd: Offset
-    /// Where the log goes on. Compaction may have taken the batches between the two.
+    /// The new log end offset. It is above `lastBatchEnd` if compaction has removed the batches between
+    /// them.
     let end: Offset
 }
 
-/// What a truncation has left to do on disk.
-struct UnfinishedCut: Sendable {
+/// The disk work that a truncation has left to do.
+struct PendingTruncation: Sendable {
     fileprivate let directory: String
     /// Files to remove, newest segment first.
     fileprivate let removed: [String]
     fileprivate let changed: [any File]
 
     /// Removes and syncs the files. Blocks.
-    func carryOut(_ context: DirectoryContext) throws(LogError) {
+    func execute(_ context: DirectoryContext) throws(LogError) {
         try context.committing { () throws(FileError) in
             try context.files.removeIfPresent(removed)
             for file in changed { try file.synchronize() }
@@ -30,23 +31,21 @@ struct UnfinishedCut: Sendable {
     }
 }
 
-/// The files of a log that was emptied.
+/// The files of a log that has been emptied.
 struct EmptiedLog: Sendable {
     let directory: String
     fileprivate let snapshots: [String]
     /// Newest segment first.
     fileprivate let segments: [String]
-    /// Where the log goes on.
+    /// The new start and end of the log.
     fileprivate let start: Offset
     fileprivate let created: Timestamp
     fileprivate let jitter: Int64
 
-    /// Removes the files and makes the segment in which the log goes on, whose name is not on disk
-    /// yet. Blocks.
+    /// Removes the files and creates the new active segment. The caller syncs the directory. Blocks.
     func replace(_ context: DirectoryContext) throws(LogError) -> Segment {
         try context.committing { () throws(FileError) in
-            // For good, before the records go: a snapshot that came back would be taken for the new
-            // log's.
+            // Remove these durably first. A snapshot that came back would be applied to the new log.
             try context.files.removeIfPresent(snapshots)
             try context.files.synchronizeDirectory(directory)
             try context.files.removeIfPresent(segments)
@@ -58,9 +57,8 @@ struct EmptiedLog: Sendable {
 }
 
 extension LogContents {
-    /// Where to cut the log so that nothing from `target` on stays, nor a batch that spans it; nil
-    /// where no segment would be left.
-    mutating func cut(at target: Offset) throws(LogError) -> LogCut? {
+    /// Where to truncate so that no batch reaches `target`; nil if no segment would be left.
+    mutating func truncationPoint(at target: Offset) throws(LogError) -> TruncationPoint? {
         guard target > segments[0].baseOffset,
             let index = segmentIndex(for: target.advanced(by: -1))
         else { return nil }
@@ -72,19 +70,20 @@ extension LogContents {
                 file: segments[index].path(.log), position: place.position,
                 reason: "offsets do not ascend")
         }
-        return LogCut(segment: index, position: place.position, lastBatchEnd: place.end, end: end)
+        return TruncationPoint(
+            segment: index, position: place.position, lastBatchEnd: place.end, end: end)
     }
 
-    /// Cuts the log in memory, and its last file. Appends wait until somebody has done the rest and
-    /// resets `isBeingCut`.
+    /// Truncates the log in memory, and its last file. Appends wait until the caller has done the
+    /// remaining disk work and reset `isBeingTruncated`.
     ///
-    /// The caller has lowered the recovery point, on disk too, to at most `cut.lastBatchEnd`.
+    /// Even a failed read takes the directory offline, because the log's end and its producers would no
+    /// longer match the files. Recovery then finishes the truncation.
     ///
-    /// Even a read that fails takes the directory offline: the log's end and its producers would no longer
-    /// match its files. Recovery finishes the truncation.
+    /// - Precondition: the recovery point is at most `cut.lastBatchEnd`, in the checkpoint too.
     mutating func truncate(
-        at cut: LogCut, now: Timestamp, _ configuration: LogConfiguration
-    ) throws(LogError) -> UnfinishedCut {
+        at cut: TruncationPoint, now: Timestamp, _ configuration: LogConfiguration
+    ) throws(LogError) -> PendingTruncation {
         do throws(LogError) {
             return try apply(cut, now: now, configuration)
         } catch .io(let error) {
@@ -96,10 +95,10 @@ extension LogContents {
     }
 
     private mutating func apply(
-        _ cut: LogCut, now: Timestamp, _ configuration: LogConfiguration
-    ) throws(LogError) -> UnfinishedCut {
-        isBeingCut = true
-        cutCount += 1
+        _ cut: TruncationPoint, now: Timestamp, _ configuration: LogConfiguration
+    ) throws(LogError) -> PendingTruncation {
+        isBeingTruncated = true
+        truncationCount += 1
         positions.clear()
         releaseSpaceAhead()
         var removed: [String] = []
@@ -107,18 +106,18 @@ extension LogContents {
         removed += forgetSnapshots { $0 > cut.end }
         let last = activeIndex
         try context.committing { () throws(FileError) in
-            try segments[last].cut(to: cut.position, files)
+            try segments[last].truncate(to: cut.position, files)
             try segments[last].truncateIndexes(
                 below: cut.lastBatchEnd, position: cut.position, files)
         }
-        _ = try segments[last].measureTail(context)
+        _ = try segments[last].findEnd(context)
         endOffset = cut.end
         recoveryPoint = min(recoveryPoint, cut.lastBatchEnd)
         startOffset = min(startOffset, endOffset)
         epochs.truncate(toEnd: endOffset)
         if let mark = highWatermark, mark > endOffset { highWatermark = endOffset }
         try rebuildProducers(now: now)
-        if cut.lastBatchEnd < cut.end { try keepEnd(cut, now: now, configuration) }
+        if cut.lastBatchEnd < cut.end { try persistEnd(cut, now: now, configuration) }
         let changed = try context.committing { () throws(FileError) in
             var changed: [any File] = []
             for index in last..<segments.count {
@@ -128,16 +127,16 @@ extension LogContents {
         }
         for index in last..<segments.count { segments[index].noteSync() }
         checkAll()
-        return UnfinishedCut(directory: directory, removed: removed, changed: changed)
+        return PendingTruncation(directory: directory, removed: removed, changed: changed)
     }
 
-    /// Has the files say where the log ends. By its last batch alone it would end before, after the
-    /// next start, and offsets would be given out a second time.
-    private mutating func keepEnd(
-        _ cut: LogCut, now: Timestamp, _ configuration: LogConfiguration
+    /// Records the log end offset in the files. Otherwise the log would end at its last batch after a
+    /// restart, and offsets would be used twice.
+    private mutating func persistEnd(
+        _ cut: TruncationPoint, now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) {
         do throws(LogError) {
-            let isHeld = try holdOffsets(
+            let isHeld = try appendEmptyBatch(
                 from: cut.lastBatchEnd, to: cut.end, inSegment: activeIndex, configuration)
             if !isHeld { try roll(at: cut.end, now: now, configuration) }
         } catch .io(let error) {
@@ -148,12 +147,11 @@ extension LogContents {
         }
     }
 
-    /// Appends a batch without records, which holds the offsets from `start` to below `end`, to a
-    /// segment that ends at `start`: what compaction leaves of batches whose offsets are needed.
+    /// Appends an empty batch that covers `start..<end` to a segment that ends at `start`. Compaction
+    /// leaves such batches too.
     ///
-    /// Returns false where the offsets are further than a segment reaches. After a throw of `io`
-    /// the segment is as it was.
-    mutating func holdOffsets(
+    /// Returns false if the offsets do not fit in the segment. After `io` the segment is unchanged.
+    mutating func appendEmptyBatch(
         from start: Offset, to end: Offset, inSegment index: Int, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
         let last = end.advanced(by: -1)
@@ -171,7 +169,7 @@ extension LogContents {
         } catch {
             guard error.isNoSpace else { throw context.fail(error) }
             try context.committing { () throws(FileError) in
-                try segments[index].cut(to: position, files)
+                try segments[index].truncate(to: position, files)
             }
             throw .io(error)
         }
@@ -182,22 +180,22 @@ extension LogContents {
         return true
     }
 
-    /// Forgets all records; the log is empty and goes on at `start`. Appends wait until `segments`
-    /// has what `EmptiedLog.replace` returns, and somebody resets `isBeingCut`.
+    /// Drops all records, so that the log is empty at `start`. Appends wait until the caller has stored
+    /// the result of `EmptiedLog.replace` in `segments`, and reset `isBeingTruncated`.
     ///
-    /// The caller has lowered the recovery point, on disk too.
+    /// - Precondition: the recovery point has been lowered, in the checkpoint too.
     mutating func forgetRecords(
         startingAt start: Offset, now: Timestamp, _ configuration: LogConfiguration
     ) -> EmptiedLog {
-        isBeingCut = true
-        cutCount += 1
+        isBeingTruncated = true
+        truncationCount += 1
         positions.clear()
         releaseSpaceAhead()
         let emptied = EmptiedLog(
             directory: directory, snapshots: forgetSnapshots { _ in true },
             segments: segments.reversed().flatMap(\.paths), start: start, created: now,
             jitter: Self.jitter(configuration, context.world))
-        // It has no file yet, and needs none to be read: it is empty.
+        // An empty segment can be read without a file.
         segments = [
             Segment(
                 baseOffset: start, directory: directory, size: 0, recordTimes: .asInHeaders,
@@ -219,7 +217,7 @@ extension LogContents {
     mutating func forgetSnapshots(where isGone: (Offset) -> Bool) -> [String] {
         let gone = snapshots.filter(isGone).map { path(LogFileName.name($0, .snapshot)) }
         if gone.isEmpty { return [] }
-        // One that came back with a crash could say what was true of other records.
+        // A snapshot that a crash brought back could describe other records.
         hasUnsyncedNames = true
         snapshots.removeAll(where: isGone)
         unsyncedSnapshots.removeAll(where: isGone)
@@ -229,7 +227,7 @@ extension LogContents {
         return gone
     }
 
-    /// As `forgetSnapshots`, and removes the files: for a log that is being opened.
+    /// Like `forgetSnapshots`, and removes the files. Only for a log that is being opened.
     mutating func removeSnapshots(where isGone: (Offset) -> Bool) throws(LogError) {
         let gone = forgetSnapshots(where: isGone)
         try context.committing { () throws(FileError) in try files.removeIfPresent(gone) }

@@ -1,21 +1,27 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// A log that has been opened: its segments and what is known about them. `Log` holds it under its
-/// lock; extensions beside this file are one capability each.
+/// The state of an open log. `Log` holds it under its lock, and each extension in this folder is one
+/// operation.
 ///
-/// Invariants: at least one segment, ascending by base offset; only the last one is appended to;
-/// `startOffset <= endOffset`; `recoveryPoint <= endOffset`; all below `recoveryPoint` is on disk.
+/// Invariants, which `checkEnd` and `checkAll` verify after each change:
+/// - There is at least one segment, and base offsets ascend strictly. Only the last segment grows.
+/// - `startOffset` is between the first base offset and `endOffset`.
+/// - The last base offset and `recoveryPoint` are at most `endOffset`.
+/// - Leader epochs ascend strictly, and none starts after `endOffset`.
+/// - `snapshots` ascends strictly, and contains `unsyncedSnapshots`.
+///
+/// Everything below `recoveryPoint` is on disk. The simulator's power cuts check that.
 struct LogContents: Sendable {
     let context: DirectoryContext
     let partition: TopicPartition
-    /// Changes once: when the log is deleted and its directory renamed.
+    /// The partition's directory.
     let directory: String
     var segments: [Segment]
     var startOffset: Offset
     var endOffset: Offset
     var recoveryPoint: Offset
-    /// Records below are replicated; nil, where nobody replicates, stands for the log's end.
+    /// Records below it are replicated. nil means the log end offset, for a log without replicas.
     var highWatermark: Offset? {
         didSet {
             if let highWatermark { producers.replicated(below: highWatermark) }
@@ -24,45 +30,45 @@ struct LogContents: Sendable {
     var epochs = LeaderEpochs()
     var producers: ProducerTable
     var positions = PositionCache()
-    /// Of the active segment, while it grows fast.
+    /// Set while the active segment grows fast.
     var spaceAhead: SpaceAhead?
     /// Offsets of snapshot files, ascending.
     var snapshots: [Offset] = []
     /// Snapshots written since the last flush.
     var unsyncedSnapshots: [Offset] = []
-    /// Retention has begun a segment here on a full disk, and its snapshot is still empty.
+    /// Retention has rolled at this offset on a full disk, and the snapshot's file is still empty.
     var owedSnapshot: Offset?
-    /// Files were made or renamed since the directory was last synced.
+    /// Files were created or renamed since the directory was last synced.
     var hasUnsyncedNames = false
     /// Records appended since the last flush.
     var unflushedRecords: Int64 = 0
     /// When the oldest unflushed record was appended.
     var unflushedSince: MonotonicTime?
-    /// How often records were cut off the end: a flush that began before does not count.
-    var cutCount = 0
-    /// A truncation is under way: no flush may move the recovery point beyond.
+    /// The number of truncations so far. Work that began before the last one is void.
+    var truncationCount = 0
+    /// During a truncation, no flush may raise the recovery point above this.
     var recoveryCeiling: Offset?
-    /// The end of the files is being cut: appends have to wait.
-    var isBeingCut = false
-    /// Batches were copied from a leader whose log has gaps. Then recovery takes a gap between two
-    /// segments for the leader's, so a segment is left only when its records are on disk.
+    /// A truncation is under way, and appends have to wait.
+    var isBeingTruncated = false
+    /// Batches were copied from a leader whose log has gaps. Recovery then accepts a gap between
+    /// segments, so a segment must be flushed before it is rolled.
     var hasCopiedGaps = false
-    /// Until then nothing more is said of a record from the future.
+    /// The earliest time for the next warning about a timestamp in the future.
     var futureWarningDue: MonotonicTime?
 
-    /// Changes with all that is appended, cut off or deleted.
+    /// Changes with every append, truncation and deletion.
     struct Version: Sendable, Equatable {
         let startOffset: Offset
         let endOffset: Offset
         let segmentCount: Int
         let sizeInBytes: Int
-        let cutCount: Int
+        let truncationCount: Int
     }
 
     var version: Version {
         Version(
             startOffset: startOffset, endOffset: endOffset, segmentCount: segments.count,
-            sizeInBytes: sizeInBytes, cutCount: cutCount)
+            sizeInBytes: sizeInBytes, truncationCount: truncationCount)
     }
 
     /// Nothing waits to be written or synced.
@@ -77,17 +83,17 @@ struct LogContents: Sendable {
     /// Bytes in `.log` files.
     var sizeInBytes: Int { segments.reduce(0) { $0 + $1.size } }
 
-    /// Where the segment after number `index` begins, or the log ends.
+    /// The base offset of the next segment, or the log end offset.
     func end(ofSegment index: Int) -> Offset {
         successor(ofSegment: index) ?? endOffset
     }
 
-    /// Where the segment after number `index` begins; nil for the last one.
+    /// The base offset of the next segment; nil for the last one.
     func successor(ofSegment index: Int) -> Offset? {
         index + 1 < segments.count ? segments[index + 1].baseOffset : nil
     }
 
-    /// The number of the segment that would hold `offset`: the last one that begins at or below it.
+    /// The index of the last segment whose base offset is at most `offset`.
     func segmentIndex(for offset: Offset) -> Int? {
         if let last = segments.last, last.baseOffset <= offset { return activeIndex }
         var low = 0

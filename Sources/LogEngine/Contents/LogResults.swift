@@ -5,25 +5,24 @@ package struct AppendResult: Sendable, Equatable {
     /// The offset of the first record; of the earlier append when `duplicate`.
     package let firstOffset: Offset
     package let lastOffset: Offset
-    /// The time the log gave to the records; `.none` where they keep their own.
+    /// The timestamp that the log gave the records; `.none` if they keep their own.
     package let logAppendTime: Timestamp
     package let logStartOffset: Offset
     /// The batch is one of the producer's last five: nothing was written (KIP-98).
     package let duplicate: Bool
-    /// The records are to be on disk before they count as appended, and the caller took that upon
-    /// itself: `commit` up to after `lastOffset`.
+    /// The caller must `commit` past `lastOffset` before it acknowledges the records.
     package var isFlushDue = false
-    /// For who replicates the log: other replicas are to have the records, too, before they count.
+    /// The records must be replicated before they are acknowledged.
     package var awaitsReplicas = false
-    /// For the same: the leader epoch in which the records were appended.
+    /// The leader epoch in which the records were appended. Replication sets it.
     package var leaderEpoch = LeaderEpoch.none
 }
 
-/// Who sees to it that an append is flushed where `flushMessages` asks for it.
+/// Who flushes when `flushMessages` asks for it.
 package enum FlushDuty: Sendable {
-    /// The append: it returns when the records are on disk.
+    /// The append flushes before it returns.
     case append
-    /// The caller, by `commit` or `flush`, if the result says that it is due.
+    /// The caller does, with `commit` or `flush`, if the result says that it is due.
     case caller
 }
 
@@ -32,7 +31,7 @@ package struct LogExtent: Sendable, Equatable {
     package let startOffset: Offset
     package let endOffset: Offset
     package let segmentCount: Int
-    /// Of record batches on disk.
+    /// The size of the `.log` files.
     package let sizeInBytes: Int
 }
 
@@ -49,7 +48,7 @@ package struct LogBounds: Sendable {
     /// Where the active segment begins. Compaction changes nothing from there on.
     package let activeStart: Int64
     package let stableEnd: Int64
-    package let cutCount: Int
+    package let truncationCount: Int
 }
 
 /// What the files of a log hold at one moment.

@@ -1,8 +1,8 @@
 package import ApusPrimitives
 package import ApusRecordFormat
 
-/// A piece of a log, as bytes of a segment file: starts at the batch that holds `startOffset`, may
-/// end within a later batch.
+/// A region of a segment file. It starts with the batch that holds `startOffset`, and may end inside a
+/// later batch.
 package struct LogSlice: Sendable {
     /// nil when there is nothing to read.
     package let region: FileRegion?
@@ -12,7 +12,7 @@ package struct LogSlice: Sendable {
     package let logEndOffset: Offset
     /// See `Log.lastStableOffset`.
     package let lastStableOffset: Offset
-    /// More could be read from here, were it not for `maxBytes` or the segment's end.
+    /// The slice stops at `maxBytes` or at the end of its segment, and more records follow.
     package let isTruncatedByLimit: Bool
     package var trust = SliceTrust()
 
@@ -20,11 +20,10 @@ package struct LogSlice: Sendable {
     package var payload: Payload? { region.map { .file($0) } }
 }
 
-/// A piece of a log below the last stable offset, and what a reader has to leave out of it.
+/// A slice below the last stable offset, with the transactions that a reader has to skip.
 package struct CommittedSlice: Sendable {
     package let slice: LogSlice
-    /// In the order of their markers: of each producer the batches from its first offset to its
-    /// marker are void. Some may begin after the slice.
+    /// In the order of their markers. Some may start after the slice.
     package let aborted: [AbortedTransaction]
 
     package init(slice: LogSlice, aborted: [AbortedTransaction]) {

@@ -1,19 +1,19 @@
 internal import ApusPrimitives
 
-/// Where batches lie that somebody will probably ask for next: those appended last, and the ends of
-/// the last reads. Readers at the tail find their place here without touching an index.
+/// The positions of the last appends and of the ends of the last reads. Readers at the end of the log
+/// find their position here without an index.
 ///
-/// Entries stay right until a log is truncated or cleaned; then everything is forgotten. Bound: 16.
+/// Truncation and cleaning clear it. Bound: 16 entries.
 struct PositionCache: Sendable {
     struct Place: Sendable, Equatable {
-        /// A batch (or the log's end) begins at `position` of the segment, and no offset at or
-        /// above `offset` lies before it.
+        /// The first batch that reaches `offset` starts at `position` in the segment, or the log ends
+        /// there.
         let offset: Offset
         let segment: Offset
         let position: Int
     }
 
-    /// Few enough to be compared one after another.
+    /// Small enough for a linear search.
     private struct Ring: Sendable {
         var places: [Place] = []
         var next = 0

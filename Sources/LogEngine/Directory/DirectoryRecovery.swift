@@ -1,18 +1,17 @@
 internal import ApusPrimitives
 internal import Synchronization
 
-/// Recovers the logs of a directory whose last owner did not stop cleanly, several at a time.
+/// Recovers the logs of a directory after an unclean stop, several at a time.
 ///
-/// One sync of the whole file system comes first, if there is such a call. After it, a log that ends at
-/// its recovery point, has no file to repair or remove and has no transaction index needs no further sync.
+/// It first syncs the whole file system, if it can. After that, a log needs no further sync if it ends
+/// at its recovery point, has no file to repair or remove, and has no transaction index.
 ///
-/// Each log is checked by one thread, in slices of the directory: a slice is checked, then synced
-/// in one round, so that what was checked need not be checked again after the next crash. Findings
-/// are in the order of the partitions, whichever was through first.
+/// The logs are checked in slices, each log by one thread. Each slice is then synced in one round, so
+/// that another crash does not repeat its check. Findings are in the order of the partitions.
 struct DirectoryRecovery {
     private enum Outcome: Sendable {
         case recovered([RecoveryReport.Finding.Kind])
-        /// Damage in what had been flushed; the log refuses every call with it.
+        /// Flushed records are damaged. Every call to the log throws this error.
         case damaged(LogError)
         case failed(LogError)
 
@@ -41,7 +40,7 @@ struct DirectoryRecovery {
         self.showProgress = showProgress
     }
 
-    /// - Throws: `offline` only. What keeps one log from being recovered is a finding.
+    /// - Throws: only `offline`. A log that cannot be recovered becomes a finding.
     func run() throws(LogError) -> [RecoveryReport.Finding] {
         let isSynced = try context.committing { () throws(FileError) in
             try context.syncs.synchronizeLeftovers(ofLogs: logs.count)
@@ -87,7 +86,7 @@ struct DirectoryRecovery {
             if case .recovered = ordered[number] { true } else { false }
         }
         for (log, error) in Log.flush(sound.map { slice[slice.startIndex + $0] }) {
-            // Flushed later, or checked again after another crash.
+            // A later flush covers it, or the next recovery checks it again.
             context.world.log(.warn, "log \(log.topicPartition) cannot be flushed: \(error)")
         }
         return ordered
@@ -107,7 +106,7 @@ struct DirectoryRecovery {
     }
 }
 
-/// Counts what several threads have done, and shows it one at a time.
+/// Adds up the progress of several threads, and reports it from one at a time.
 private final class ProgressCounter: Sendable {
     private let progress: Guarded<RecoveryReport.Progress>
     private let showProgress: @Sendable (RecoveryReport.Progress) -> Void

@@ -1,12 +1,12 @@
 internal import ApusPrimitives
 
-/// A log that a directory holds, as far as its name and `partition.metadata` tell.
+/// A log in a directory, as its name and `partition.metadata` describe it.
 struct FoundLog: Sendable {
     let partition: TopicPartition
-    /// Zero where that file is missing or says nothing that can be believed.
+    /// Zero if that file is missing or damaged.
     let topicID: TopicID
 
-    /// Partitions looked at by one thread at a time.
+    /// Partitions that one thread reads at a time.
     private static let sliceCount = 512
 
     /// The logs of the directory, by topic and partition; directories of deleted logs are noted for
@@ -29,7 +29,7 @@ struct FoundLog: Sendable {
         return try readTopicIDs(of: partitions, context)
     }
 
-    /// Reads a small file for each partition: where there are many, on all processors.
+    /// Reads a small file for each partition, on all processors if there are many.
     private static func readTopicIDs(
         of partitions: [TopicPartition], _ context: DirectoryContext
     ) throws(LogError) -> [FoundLog] {
@@ -54,11 +54,11 @@ struct FoundLog: Sendable {
         return all
     }
 
-    /// nil for what has a partition's name and is no directory.
+    /// nil if the name is a partition's, but not that of a directory.
     private static func readTopicID(
         _ partition: TopicPartition, _ context: DirectoryContext
     ) throws(LogError) -> TopicID? {
-        // Past the pool: a file that is read once needs no place in it.
+        // A file that is read once needs no place in the pool.
         let files = context.world.files
         let directory = context.path + "/\(partition)"
         let path = directory + "/" + PartitionMetadata.fileName
@@ -72,15 +72,15 @@ struct FoundLog: Sendable {
             guard kind == .directory else { return nil }
             if error.isMissing { return .zero }
             if error.isOutOfDescriptors { throw .io(error) }
-            return doWithout("\(error)", partition, context)
+            return warnOfMissingID("\(error)", partition, context)
         }
         do throws(LogError) { return try PartitionMetadata.decode(bytes, file: path) } catch {
-            return doWithout("\(error)", partition, context)
+            return warnOfMissingID("\(error)", partition, context)
         }
     }
 
-    /// At most this one partition may suffer from it.
-    private static func doWithout(
+    /// Warns about a damaged `partition.metadata`. It must not affect the other partitions.
+    private static func warnOfMissingID(
         _ reason: String, _ partition: TopicPartition, _ context: DirectoryContext
     ) -> TopicID {
         context.world.log(

@@ -1,15 +1,15 @@
 package import ApusPrimitives
 
 extension LogDirectory {
-    /// Cleans the compacted log that needs it most: those past `max.compaction.lag.ms` before all
-    /// others, then the greatest dirty ratio above `min.cleanable.dirty.ratio`.
+    /// Cleans the compacted log that needs it most. Logs past `max.compaction.lag.ms` come first, and
+    /// then the highest dirty ratio above `min.cleanable.dirty.ratio`.
     ///
-    /// Blocks for as long as that takes; for a background thread, again at once while it returns a
-    /// report. Several threads may call it: no two clean the same log. What goes wrong is told to
-    /// the world's log, and the next log has its turn.
+    /// It blocks. Call it from a background thread, and again as long as it returns a report. Several
+    /// threads may call it, and they never clean the same log. A failure is logged, and the next log is
+    /// tried.
     ///
-    /// - Parameter finished: logs that are not to be cleaned now.
-    /// - Returns: nil when no log is due.
+    /// - Parameter finished: logs to skip.
+    /// - Returns: nil if no log is due.
     @discardableResult
     package func cleanFilthiest(
         now: Timestamp, _ resources: CleaningResources, except finished: Set<TopicPartition> = []
@@ -26,7 +26,7 @@ extension LogDirectory {
                 context.world.log(
                     .warn, "cleaning of log \(log.topicPartition) is postponed: \(error)")
             } catch {
-                // The log is uncleanable, or the directory offline, and has said so.
+                // The log is uncleanable or the directory is offline, which has been logged.
             }
         }
         return nil
@@ -52,7 +52,7 @@ extension LogDirectory {
                 context.world.log(.warn, "the cleaner skips log \(log.topicPartition): \(error)")
             }
         }
-        // By name in the end: an order of its own, whatever the table's.
+        // Ties are broken by name, so that the order does not depend on a dictionary's.
         due.sort {
             ($0.range.overdue, $0.range.dirtyRatio, $1.log.topicPartition)
                 > ($1.range.overdue, $1.range.dirtyRatio, $0.log.topicPartition)

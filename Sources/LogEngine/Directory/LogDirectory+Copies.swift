@@ -1,11 +1,11 @@
 internal import ApusPrimitives
 
-/// Logs that come from another log directory. A copy is filled beside the others, in a directory whose name
-/// ends with `-future`, as Kafka does it: nobody finds it there, and the next start removes it. When it has
-/// everything it gets its partition's name.
+/// Moves a log here from another log directory. As in Kafka, the copy is filled in a directory whose
+/// name ends with `-future`, which the next start removes. It gets its partition's name when it is
+/// complete.
 extension LogDirectory {
-    /// Makes an empty copy, to be filled by the caller.
-    package func makeCopy(_ new: NewLog) throws(LogError) -> Log {
+    /// Creates an empty copy for the caller to fill.
+    package func createCopy(_ new: NewLog) throws(LogError) -> Log {
         try context.requireOnline()
         let name = PartitionDirectoryName.copyName(
             of: new.partition, unique: .random(context.world.random))
@@ -16,18 +16,18 @@ extension LogDirectory {
                 directory + "/" + PartitionMetadata.fileName,
                 with: PartitionMetadata.encode(new.topicID), directory: directory)
         }
-        // Clean: there is nothing in it.
+        // An empty log needs no recovery.
         return Log(
             new.partition, topicID: new.topicID, directory: directory,
             plan: OpeningPlan(isClean: true), configuration: new.configuration, isClaimed: true,
             context: context, checkpoints: checkpoints, commits: commits)
     }
 
-    /// Gives a copy its partition's name, and returns the log that it is from then on. `copy` is closed.
-    /// All of it is on disk when this returns.
+    /// Gives a copy its partition's name, closes it, and returns the log that replaces it. All of it is
+    /// on disk when this returns.
     ///
-    /// - Parameter source: the log that it was made from, which nobody changes meanwhile.
-    /// - Throws: `logExists`, where the directory has a log of the partition.
+    /// - Parameter source: the original log. It must not change meanwhile.
+    /// - Throws: `logExists` if the directory has a log of that partition.
     package func adopt(_ copy: Log, of source: Log) throws(LogError) -> Log {
         let (start, epochs) = try source.withContents { (contents, _) throws(LogError) in
             (contents.startOffset, contents.epochs)
@@ -54,16 +54,16 @@ extension LogDirectory {
             let plan = OpeningPlan(
                 isClean: true, highWatermark: source.highWatermark,
                 flushedUpTo: try copy.logEndOffset, startOffset: start,
-                // A round may have cleaned the source behind the copying: the copy has what went there, and
-                // the next round has to look at all of it.
+                // The source may have been cleaned after its records were copied, so the next round has
+                // to clean the whole copy.
                 cleanedUpTo: source.cleanedUpTo == nil ? nil : start)
-            // First, so that after a crash nothing of it is doubted.
+            // Write these first, so that recovery trusts the whole copy after a crash.
             try checkpoints.forget([partition], context)
             try checkpoints.recoveryPoint.set(partition, context) { plan.flushedUpTo }
             try checkpoints.logStart.set(partition, context) { start }
             try checkpoints.highWatermark.set(partition, context) { plan.highWatermark }
             try checkpoints.cleaner.set(partition, context) { plan.cleanedUpTo }
-            try copy.moveAway(to: directory)
+            try copy.renameAndClose(to: directory)
             try context.synchronizeNames(in: path)
             let log = Log(
                 partition, topicID: copy.topicID, directory: directory, plan: plan,

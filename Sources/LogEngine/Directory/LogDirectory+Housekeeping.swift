@@ -1,12 +1,12 @@
 package import ApusPrimitives
 
-/// What is done for all logs from time to time, and at the end.
+/// Periodic work on all logs, checkpoints, and the clean stop.
 extension LogDirectory {
-    /// The failure that took the directory offline; nil while it is well.
+    /// The failure that took the directory offline; nil while it is online.
     package var failure: FileError? { context.failure }
     package var isOffline: Bool { context.isOffline }
 
-    /// Whether the checkpoints tell of committed records of a partition that has no log here.
+    /// Whether the checkpoints show committed records for a partition that has no log here.
     package func missesRecords(of partition: TopicPartition) -> Bool {
         log(partition) == nil
             && [checkpoints.highWatermark, checkpoints.recoveryPoint].contains {
@@ -14,11 +14,12 @@ extension LogDirectory {
             }
     }
 
-    /// Retention, rolling and flushing by age, and the removals that are due. Blocks; for a
-    /// background thread, every few minutes.
+    /// Applies retention, rolls and flushes by age, and removes the files that are due. It blocks, so
+    /// call it from a background thread, every few minutes.
     ///
-    /// - Parameter expiresByAge: whether this replica decides which of a partition's records are too old.
-    /// - Returns: the partitions of which segments were deleted.
+    /// - Parameter expiresByAge: whether this replica decides which of a partition's records are too
+    ///   old.
+    /// - Returns: the partitions that have lost segments.
     @discardableResult
     package func housekeeping(
         now: Timestamp, expiresByAge: (TopicPartition) -> Bool = { _ in true }
@@ -26,8 +27,8 @@ extension LogDirectory {
         housekeeping(now: now, expiresByAge: expiresByAge, willDelete: nil)
     }
 
-    /// - Parameter willDelete: is told the offset below which retention is about to delete a log's
-    ///   records. It is called with no lock held.
+    /// - Parameter willDelete: called with the offset below which retention is about to delete a log's
+    ///   records. No lock is held meanwhile.
     package func housekeeping(
         now: Timestamp, expiresByAge: (TopicPartition) -> Bool,
         willDelete: ((Log, Offset) -> Void)?
@@ -66,8 +67,8 @@ extension LogDirectory {
         context.removals.run(now: now, world: context.world)
     }
 
-    /// Writes recovery points, log starts and high watermarks, each file durably and only if it
-    /// changed. After `close` nothing: the directory may have another owner.
+    /// Writes the checkpoints of recovery points, log start offsets and high watermarks, each durably
+    /// and only if it has changed. It does nothing after `close`.
     package func writeCheckpoints() throws(LogError) {
         try changes.withLock { (_) throws(LogError) in
             guard isLocked else { return }
@@ -90,7 +91,7 @@ extension LogDirectory {
         try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
         try checkpointStarts()
         try checkpoints.highWatermark.replace(context) { gather { $0.highWatermark } }
-        // Cleaning keeps this one.
+        // The cleaner writes this one.
         try checkpoints.cleaner.replaceIfLost(context)
     }
 
@@ -106,13 +107,14 @@ extension LogDirectory {
         return offsets
     }
 
-    /// Stops cleanly: everything on disk, checkpoints written, then the marker. The lock is let go
-    /// in any case; after a throw, and while a log is damaged, there is no marker, and the next
-    /// owner recovers. Nothing happens when it is closed already.
+    /// Flushes all logs, writes the checkpoints, and then writes the clean-shutdown marker. After an
+    /// error, or if a log is damaged, there is no marker and the next owner recovers.
+    ///
+    /// The directory's lock is released in any case. A second call does nothing.
     ///
     /// - Parameter brokerEpoch: for the next registration (KIP-966); -1 for none.
     package func close(brokerEpoch: BrokerEpoch = .none) throws(LogError) {
-        // A topic that is deleted meanwhile must not pass for a log that cannot be closed.
+        // Under `changes`, so that a log that is deleted meanwhile does not fail the close.
         try changes.withLock { (_) throws(LogError) in
             guard isLocked else { return }
             let all = logs
@@ -124,9 +126,9 @@ extension LogDirectory {
                 }
             }
             try context.requireOnline()
-            // What came later would lie after the marker, unsynced.
+            // A later append would be unsynced when the marker is written.
             for log in all { log.endAppends() }
-            // Nothing has to be written of those that nobody opened.
+            // Logs that were never opened have nothing to write.
             let open = all.filter(\.isOpen)
             for log in open { try log.prepareToClose() }
             if let failure = Log.flush(open).first { throw failure.error }

@@ -1,8 +1,8 @@
 package import ApusPrimitives
 
-/// Making, adopting and deleting logs.
+/// Creating, adopting and deleting logs.
 extension LogDirectory {
-    /// Makes an empty log. Its directory and topic id are on disk when this returns.
+    /// Creates an empty log. Its directory and topic id are on disk when this returns.
     package func createLog(
         _ partition: TopicPartition, topicID: TopicID, configuration: LogConfiguration
     ) throws(LogError) -> Log {
@@ -11,7 +11,7 @@ extension LogDirectory {
         ])[0]
     }
 
-    /// A log to be made.
+    /// A log to be created.
     package struct NewLog: Sendable {
         package var partition: TopicPartition
         package var topicID: TopicID
@@ -26,12 +26,12 @@ extension LogDirectory {
         }
     }
 
-    /// Makes empty logs, all of them or none, with syncs that they share. Their directories and
-    /// topic ids are on disk when this returns.
+    /// Creates all of these logs or none, with shared syncs. Their directories and topic ids are on
+    /// disk when this returns.
     ///
-    /// After a throw directories may be left, which no log uses and the next to make them takes.
+    /// An error may leave unused directories, which the next attempt reuses.
     package func createLogs(_ new: [NewLog]) throws(LogError) -> [Log] {
-        // Who opens a thousand topics that are all there asks a thousand times.
+        // Opening many existing topics calls this with nothing, once for each.
         if new.isEmpty { return [] }
         try context.requireOnline()
         return try changes.withLock { (_) throws(LogError) in
@@ -43,13 +43,13 @@ extension LogDirectory {
                 guard isLocked else { throw .closed(partition) }
                 guard self.log(partition) == nil else { throw .logExists(partition) }
             }
-            // Names that were in use: what the checkpoints say is about other logs.
+            // The checkpoints may still list deleted logs with these names.
             try checkpoints.forget(new.map(\.partition), context)
             try context.writing { () throws(FileError) in
-                try makeDirectories(of: new)
+                try createDirectories(of: new)
             }
             let logs = new.map { new in
-                // Clean: there is nothing in it.
+                // An empty log needs no recovery.
                 Log(
                     new.partition, topicID: new.topicID, directory: path + "/\(new.partition)",
                     plan: OpeningPlan(isClean: true), configuration: new.configuration,
@@ -62,16 +62,16 @@ extension LogDirectory {
         }
     }
 
-    /// Gives a log that knows no topic to `topicID`, and claims it: its `partition.metadata` was
-    /// lost or damaged, and its records are the topic's. The id is on disk when this returns.
+    /// Restores the topic id of a log whose `partition.metadata` was lost or damaged, and claims the
+    /// log. The id is on disk when this returns.
     ///
-    /// - Throws: `noSuchLog`; `logExists` where the log is another topic's; `io`.
+    /// - Throws: `noSuchLog`; `logExists` if the log belongs to another topic; `io`.
     @discardableResult
     package func adoptLog(
         _ partition: TopicPartition, topicID: TopicID, configuration: LogConfiguration
     ) throws(LogError) -> Log {
         try context.requireOnline()
-        // A deletion would rename the directory meanwhile.
+        // Under `changes`, so that no deletion renames the directory meanwhile.
         return try changes.withLock { (_) throws(LogError) in
             guard let log = self.log(partition) else { throw .noSuchLog(partition) }
             if log.topicID != topicID {
@@ -89,14 +89,15 @@ extension LogDirectory {
         }
     }
 
-    /// The steps of `replaceDurably` for each log's metadata, one after the other for all.
-    private func makeDirectories(of new: [NewLog]) throws(FileError) {
+    /// Writes each log's `partition.metadata` like `replaceDurably`, but does each step for all logs at
+    /// once.
+    private func createDirectories(of new: [NewLog]) throws(FileError) {
         let files = context.files
         let directories = new.map { path + "/\($0.partition)" }
         var metadata: [(file: any File, path: String)] = []
         for (log, directory) in zip(new, directories) {
             try files.createDirectory(directory)
-            // Now, so that its name is durable with the others.
+            // Create it now, so that the same sync makes its name durable.
             _ = try files.open(directory + "/" + LogFileName.name(.zero, .log), .replace)
             let path = directory + "/" + PartitionMetadata.fileName
             let file = try files.open(path + ".tmp", .replace)
@@ -126,8 +127,8 @@ extension LogDirectory {
         }
     }
 
-    /// Deletes a log: its directory is renamed at once, and `log` no longer finds it; its files go
-    /// after `file.delete.delay.ms`. A reader that holds a region of it can read on.
+    /// Deletes a log. Its directory is renamed at once, and its files are removed after
+    /// `file.delete.delay.ms`. A reader that holds a slice can still read it.
     package func deleteLog(_ partition: TopicPartition) throws(LogError) {
         try context.requireOnline()
         try changes.withLock { (_) throws(LogError) in
@@ -139,14 +140,13 @@ extension LogDirectory {
             context.removals.add(
                 .directory(path + "/" + name),
                 due: context.world.clock.monotonic().adding(milliseconds: delay))
-            // Last: where this fails, a log of the same name forgets it when it is made.
+            // Do this last. If it fails, creating a log with the same name drops the entry.
             try checkpoints.cleaner.forget([partition], context)
         }
     }
 
-    /// Takes a log out of use and keeps its files: its directory is renamed, durably, as Kafka does
-    /// with logs that no topic owns, to `….<id>-stray`, which nobody opens and nobody removes.
-    /// Returns the path it has then.
+    /// Takes a log out of use and keeps its files. Its directory is durably renamed to `….<id>-stray`,
+    /// which neither Apus nor Kafka opens or removes. Returns the new path.
     package func setAside(_ partition: TopicPartition) throws(LogError) -> String {
         try context.requireOnline()
         return try changes.withLock { (_) throws(LogError) in
@@ -161,7 +161,7 @@ extension LogDirectory {
 
     /// - Precondition: `changes` is held.
     private func moveAway(_ log: Log, to name: String) throws(LogError) {
-        try log.moveAway(to: path + "/" + name)
+        try log.renameAndClose(to: path + "/" + name)
         state.withLock { $0.logs[log.topicPartition] = nil }
         try context.synchronizeNames(in: path)
     }

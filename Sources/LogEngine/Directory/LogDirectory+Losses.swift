@@ -28,7 +28,7 @@ extension LogDirectory {
 
     /// As `begin`, after a loss was found: no earlier incarnation has all its records any more.
     package func beginAfterLoss(_ incarnation: UUID128) {
-        try? context.world.files.remove(path + "/" + UnbrokenLives.fileName)
-        UnbrokenLives.none.adding(incarnation, in: path, context.world.files)
+        try? context.world.files.remove(path + "/" + IntactIncarnations.fileName)
+        IntactIncarnations.none.adding(incarnation, in: path, context.world.files)
     }
 }

@@ -1,27 +1,27 @@
 package import ApusPrimitives
 
-/// One entry of `log.dirs`: the logs in it, its lock, its checkpoints, its clean-stop marker.
+/// One entry of `log.dirs`, with its logs, its lock, its checkpoints and its clean-shutdown marker.
 ///
-/// A directory has one owner at a time, by the lock on `.lock`. After `close` the marker
-/// `.kafka_cleanshutdown` says that all files are complete, and the next owner opens nothing but
-/// checkpoints; without it the next owner checks what had not been flushed.
+/// The lock on `.lock` gives it one owner at a time. After `close`, the marker `.kafka_cleanshutdown`
+/// says that all files are complete, and the next owner reads only the checkpoints. Without the marker,
+/// the next owner checks the unflushed records.
+///
 /// Every method may be called from any thread.
 package final class LogDirectory: Sendable {
     package let path: String
     /// What opening found and did.
     package let report: RecoveryReport
-    /// Whose records are all there.
-    package let lives: UnbrokenLives
-    /// The same, if batches that were cut for being partial were never acknowledged. That holds unless the disk
-    /// has damaged a length.
-    package let likelyLives: UnbrokenLives
+    /// The broker incarnations that have lost no record here.
+    package let intactIncarnations: IntactIncarnations
+    /// The same, assuming that the partial batches which recovery has truncated were never
+    /// acknowledged. That is true unless the disk has damaged a length.
+    package let likelyIntactIncarnations: IntactIncarnations
     package let context: DirectoryContext
     let checkpoints: DirectoryCheckpoints
     let commits: GroupCommit
     let hooks: Hooks
     let state: Guarded<State>
-    /// Held by whoever makes or deletes a log, so that `state` is never held while a disk is
-    /// awaited.
+    /// Held to create or delete a log, so that `state` is never held during disk work.
     let changes = Guarded((), rank: .logDirectory)
 
     /// For an owner that keeps files of its own in the directory. An error fails the opening or closing.
@@ -51,14 +51,14 @@ package final class LogDirectory: Sendable {
         hooks: Hooks,
         logs: [TopicPartition: Log], lock: any FileLock, report: RecoveryReport
     ) {
-        likelyLives =
+        likelyIntactIncarnations =
             report.findings.allSatisfy(\.isPartialWrite)
             ? .read(in: context.path, after: report.brokerEpoch, context.world.files) : .none
-        // What recovery has cut may have been acknowledged.
+        // Records that recovery has truncated may have been acknowledged.
         let hasLoss =
             context.inventory?.losses.isEmpty == false
             || report.wasCleanStop && context.inventory?.missesLog { logs[$0] != nil } == true
-        lives = report.findings.isEmpty && !hasLoss ? likelyLives : .none
+        intactIncarnations = report.findings.isEmpty && !hasLoss ? likelyIntactIncarnations : .none
         path = context.path
         self.context = context
         self.checkpoints = checkpoints
@@ -109,7 +109,7 @@ package final class LogDirectory: Sendable {
         let hadOwner: Bool
         do throws(FileError) {
             hadOwner = try files.attributes(path + "/" + lockName) != nil
-            // Its first owner makes the name durable, before anything in it is.
+            // The first owner makes the directory's name durable, before any of its contents.
             if !hadOwner { try files.createDirectoryDurably(path) }
             lock = try files.lock(path + "/" + lockName)
             context = DirectoryContext(
@@ -149,16 +149,16 @@ package final class LogDirectory: Sendable {
                 context: context, checkpoints: checkpoints, commits: commits)
         }
         if isClean {
-            // From here on a crash leaves no clean directory, whether a log was touched or not.
+            // Remove the marker now, so that any crash from here on leads to recovery.
             try context.committing { () throws(FileError) in
                 try files.remove(marker)
                 try files.synchronizeDirectory(path)
             }
         } else if hadOwner || !found.isEmpty {
-            // The last owner may have died before it had synced the names it made.
+            // The last owner may have died before it synced the directories that it created.
             try context.synchronizeNames(in: path)
         }
-        // After a clean stop no log is opened here, unless it takes that to know where they end.
+        // After a clean stop no log is opened here, unless the recovery points are lost.
         if !isClean || checkpoints.recoveryPoint.wasLost {
             report.findings = try DirectoryRecovery(
                 found.compactMap { logs[$0.partition] }, context, progress
@@ -172,9 +172,9 @@ package final class LogDirectory: Sendable {
         return directory
     }
 
-    /// Notes that a life of a broker begins here, before the broker is registered.
+    /// Records a new broker incarnation. Call it before the broker registers.
     package func begin(_ incarnation: UUID128) {
-        lives.adding(incarnation, in: path, context.world.files)
+        intactIncarnations.adding(incarnation, in: path, context.world.files)
     }
 
     /// The last number in the marker is the epoch.
@@ -184,8 +184,7 @@ package final class LogDirectory: Sendable {
         return number.flatMap { Int64($0) }.map { BrokerEpoch($0) } ?? .none
     }
 
-    /// Refuses to begin a log directory among a partition's files: who names such a place means the
-    /// directory above.
+    /// Rejects the path of a partition's directory. The user probably means its parent.
     private static func refusePartition(
         _ path: String, _ files: any FileSystem
     ) throws(LogError) {
@@ -205,8 +204,8 @@ package final class LogDirectory: Sendable {
         if isPartition { throw .directoryOfPartition(path) }
     }
 
-    /// Writes recovery points for all logs. A file with some of them would say of the others that
-    /// nothing of them had been flushed.
+    /// Writes the recovery points of all logs. A partial file would say that the other logs were never
+    /// flushed.
     private func replaceLostCheckpoint() throws(LogError) {
         do throws(LogError) {
             try checkpoints.recoveryPoint.replace(context) { gather { $0.recoveryPoint } }
@@ -216,7 +215,8 @@ package final class LogDirectory: Sendable {
         }
     }
 
-    /// A power cut may have taken records that were replicated. What takes their place is not.
+    /// A power cut may have lost replicated records. The records that replace them are not replicated
+    /// yet.
     private func lowerHighWatermarks() throws(LogError) {
         do throws(LogError) {
             try checkpoints.highWatermark.lower(to: gather { $0.highWatermark }, context)
@@ -232,15 +232,15 @@ package final class LogDirectory: Sendable {
         state.withLock { $0.logs[partition] }
     }
 
-    /// How many logs there are; costs nothing, however many.
+    /// The number of logs, in constant time.
     package var logCount: Int { state.withLock { $0.logs.count } }
 
-    /// All logs, by topic and partition. Sorts them: not for what is done for each of many topics.
+    /// All logs, by topic and partition. It sorts them, so do not call it once per topic.
     package var logs: [Log] {
         state.withLock { $0.logs.values.sorted { $0.topicPartition < $1.topicPartition } }
     }
 
-    /// The logs that `isWanted`, in no order worth mentioning; cheaper than all of them in order.
+    /// The logs that satisfy `isWanted`, in no particular order. It is cheaper than `logs`.
     package func logs(where isWanted: (Log) -> Bool) -> [Log] {
         state.withLock { $0.logs.values.inRepeatableOrder { $0.topicPartition } }.filter(isWanted)
     }

@@ -1,13 +1,13 @@
 internal import ApusPrimitives
 
-/// Files and directories that were renamed out of sight and go away after `file.delete.delay.ms`.
+/// Renamed files and directories that are removed after `file.delete.delay.ms`.
 ///
-/// Bound: 100,000 entries; beyond it an entry is due at once. What is lost at a crash is found
-/// again by its name at the next start.
+/// Bound: 100,000 entries wait; any more are due at once. After a crash, the next start finds the files
+/// by their names.
 final class DeferredRemovals: Sendable {
     enum Target: Sendable {
         case file(String)
-        /// With all files in it; it holds no directories.
+        /// A directory and its files. It has no subdirectories.
         case directory(String)
     }
 
@@ -37,7 +37,7 @@ final class DeferredRemovals: Sendable {
         return true
     }
 
-    /// Removes what is due. What cannot be removed is said and left to the next start.
+    /// Removes what is due. A failure is logged, and the next start tries again.
     func run(now: MonotonicTime, world: World) {
         let due = entries.withLock { entries in
             let due = entries.filter { $0.due <= now }

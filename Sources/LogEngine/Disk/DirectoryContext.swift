@@ -1,11 +1,11 @@
 package import ApusPrimitives
 internal import Synchronization
 
-/// What all logs of one directory share: the world, the directory's health, their syncs, and the
-/// files that wait for their removal.
+/// What the logs of one directory share: the world, the directory's health, its files and syncs, and
+/// the files that wait for removal.
 ///
-/// Invariant: once failed, a directory stays failed. A sync that failed may have lost what an
-/// earlier write reported as done, so going on would acknowledge records that nobody has.
+/// Invariant: a directory that has failed stays offline. A failed sync may have lost earlier writes, so
+/// going on would acknowledge records that do not exist.
 package final class DirectoryContext: Sendable {
     package let world: World
     package let path: String
@@ -15,7 +15,7 @@ package final class DirectoryContext: Sendable {
     let pool: FilePool
     /// Bytes that are set aside for growing segments (`SpaceAhead`).
     let reservedBytes = Atomic(0)
-    /// For what the logs remember of producers.
+    /// The memory for the producer tables of all logs.
     let producerMemory: MemoryAllowance
     /// A write failed for lack of space, and no probe has found room since.
     let isFull = Atomic<Bool>(false)
@@ -29,8 +29,8 @@ package final class DirectoryContext: Sendable {
     private let fullDisk: FullDiskLine
 
     /// - Parameters:
-    ///   - volume: the file system that holds the directory, if it can be synced as a whole.
-    ///   - descriptors: how many files of logs may have one at a time.
+    ///   - volume: the directory's file system, if it can be synced as a whole.
+    ///   - descriptors: how many files of logs may be open at a time.
     init(
         world: World, path: String, volume: (any Volume)?, descriptors: Int,
         producerBytes: Int = .max, inventory: LogInventory? = nil
@@ -51,31 +51,31 @@ package final class DirectoryContext: Sendable {
 
     /// Throws when an earlier failure has taken the directory offline.
     package func requireOnline() throws(LogError) {
-        // Two steps: the flag is all that an append pays for.
+        // Check the flag first, so that an append takes no lock here.
         if isOffline, let failure {
             throw .offline(directory: path, cause: failure)
         }
     }
 
-    /// Takes the directory offline, unless it is already, and says so once.
+    /// Takes the directory offline, and logs the first cause.
     func fail(_ error: FileError) -> LogError {
         let isFirst = cause.withLock { cause in
             if cause != nil { return false }
             cause = error
-            // Under the lock, so that whoever sees the cause sees the flag too.
+            // Under the lock, so that a thread that sees the cause also sees the flag.
             failed.store(true, ordering: .releasing)
             return true
         }
         if isFirst {
             world.log(.error, "log directory \(path) goes offline: \(error)")
             troubleObserver.withLock { $0 }()
-            // Of what was written some may be lost, though the machine goes on.
-            try? world.files.remove(path + "/" + UnbrokenLives.fileName)
+            // Writes may have been lost although the machine is still running.
+            try? world.files.remove(path + "/" + IntactIncarnations.fileName)
         }
         return .offline(directory: path, cause: failure ?? error)
     }
 
-    /// Runs calls that change nothing: a failure is the caller's alone.
+    /// Runs calls that change nothing. A failure does not affect the directory.
     package func reading<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result
     {
         do { return try body() } catch {
@@ -84,13 +84,13 @@ package final class DirectoryContext: Sendable {
         }
     }
 
-    /// The content of a small file; nil where there is none.
+    /// The contents of a small file; nil if it does not exist.
     ///
-    /// - Throws: `corrupt` for one that cannot be read whole, `io`.
+    /// - Throws: `corrupt` if it cannot be read whole; `io`.
     func readSmallFile(_ path: String) throws(LogError) -> Bytes? {
         do throws(FileError) {
             if try world.files.attributes(path) == nil { return nil }
-            // Past the pool: a file that is read once needs no place in it.
+            // A file that is read once needs no place in the pool.
             return try world.files.readAll(path, limit: CheckpointText.sizeLimit)
         } catch {
             if error.isUnreadable { throw .corrupt(file: path, position: 0, reason: "\(error)") }
@@ -98,15 +98,16 @@ package final class DirectoryContext: Sendable {
         }
     }
 
-    /// Runs calls that change files: a failure takes the directory offline, except for a full disk
-    /// and a want of descriptors. After that everything counts as it did before: what was written
-    /// is in files, or parts of files, that nobody reads.
+    /// Runs calls that change files. A failure takes the directory offline, unless the disk is full or
+    /// descriptors have run out. So use it only for writes that no reader sees until they have
+    /// succeeded.
     package func writing<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result
     {
         do { return try body() } catch { throw refusal(error) }
     }
 
-    /// What a failed write is to its caller, where nothing counts that it has written.
+    /// The error for a failed write that no reader sees. It notes a full disk, or takes the directory
+    /// offline.
     func refusal(_ error: FileError) -> LogError {
         if error.isNoSpace {
             fullDisk.note()
@@ -116,8 +117,7 @@ package final class DirectoryContext: Sendable {
         return error.isNoSpace || error.isOutOfDescriptors ? .io(error) : fail(error)
     }
 
-    /// Runs writes that may as well come later, as far as the disk's room goes: a full disk is only
-    /// logged. `what` says what waits.
+    /// Runs writes that can be made later. A full disk is only logged, with `what` as the subject.
     func writingIfRoom(
         _ what: @autoclosure () -> String, _ body: () throws(FileError) -> Void
     ) throws(LogError) {
@@ -127,8 +127,8 @@ package final class DirectoryContext: Sendable {
         }
     }
 
-    /// As `writing`, for index entries that recovery makes. On a full disk they stay in memory, so that
-    /// the log can still be read and trimmed.
+    /// Like `writing`, for index entries that recovery rebuilds. On a full disk they stay in memory, so
+    /// that the log can still be read and trimmed.
     func indexing(_ body: () throws(FileError) -> Void) throws(LogError) {
         do { try body() } catch {
             let refused = refusal(error)
@@ -136,20 +136,21 @@ package final class DirectoryContext: Sendable {
         }
     }
 
-    /// As `writing`, where even a full disk leaves things half done: syncs, truncations, renames.
+    /// Like `writing`, but every failure takes the directory offline. It is for syncs, truncations and
+    /// renames, which even a full disk leaves half done.
     package func committing<Result>(_ body: () throws(FileError) -> Result) throws(LogError)
         -> Result
     {
         do { return try body() } catch { throw fail(error) }
     }
 
-    /// Returns when the names in a directory are on disk.
+    /// Syncs a directory, which makes the names in it durable.
     package func synchronizeNames(in directory: String) throws(LogError) {
         try committing { () throws(FileError) in try files.synchronizeDirectory(directory) }
     }
 
-    /// Renames a segment's files to `.deleted`, to be removed when that is due. Where a full disk
-    /// has no room for the longer name they are removed at once, which makes room.
+    /// Renames files to `.deleted`, to be removed when `due`. If a full disk has no room for the new
+    /// name, the file is removed at once.
     func deleteLater(_ paths: [String], due: MonotonicTime) throws(LogError) {
         try committing { () throws(FileError) in
             for path in paths where try files.attributes(path) != nil {

@@ -1,23 +1,24 @@
 internal import ApusPrimitives
 internal import Synchronization
 
-/// The files of one log directory, of which no more than a number hold a descriptor at a time.
+/// The files of one log directory, with a limit on their open descriptors.
 ///
-/// Who opens a file keeps it as long as it likes; its descriptor is let go when others need one
-/// (those not used for longest first, by a clock with a second chance) and taken again at the next
-/// call. Who needs the descriptor itself, for a sync or to send from it, asks for `holding()`; such
-/// files count beside the bound, so nobody holds more than half of it.
+/// A caller keeps a file as long as it likes. The pool closes the descriptors that have been unused
+/// longest (a clock with a second chance), and reopens them on demand.
 ///
-/// Everything else goes straight to the world's file system. Callable from any thread.
+/// A sync or a send needs the descriptor itself, and gets it from `holding()`. Such files come on top
+/// of the limit, so no caller holds more than half of it.
+///
+/// All other calls go straight to the world's file system. Any thread may call it.
 final class FilePool: FileSystem {
-    /// Open files and a hand that goes round them.
+    /// The open files, and the hand of the clock.
     private struct Ring: Sendable {
         var slots: [FileSlot] = []
         var hand = 0
     }
 
     private let inner: any FileSystem
-    /// Descriptors at a time.
+    /// The most descriptors that are open at a time.
     let limit: Int
     private let ring = Guarded(Ring(), rank: .filePool)
     private let lostTrack = Atomic<Bool>(false)
@@ -30,8 +31,8 @@ final class FilePool: FileSystem {
     /// Descriptors held now.
     var openCount: Int { ring.withLock { $0.slots.count } }
 
-    /// Whether a file that had been written, and not synced, was closed since the last call. The kernel may no longer
-    /// tell who opens it again that writing it back failed; it still tells who syncs the whole file
+    /// Whether a file with unsynced writes was closed since the last call. The kernel may not report a
+    /// failed write-back to a new descriptor, but it still reports it to a sync of the whole file
     /// system.
     func takeLostTrack() -> Bool { lostTrack.exchange(false, ordering: .acquiringAndReleasing) }
 
@@ -49,7 +50,7 @@ final class FilePool: FileSystem {
         return admit(slot, file)
     }
 
-    /// Opens a file; where the process has no descriptor left, at the cost of others here.
+    /// Opens a file. If the process has no descriptor left, it closes others in the pool first.
     private func acquire(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
         do throws(FileError) {
             return try inner.open(path, mode)
@@ -73,7 +74,7 @@ final class FilePool: FileSystem {
     }
 
     private func evict(toAtMost bound: Int, besides kept: FileSlot?) {
-        // Descriptors are closed outside the lock, when this goes.
+        // Freeing this array closes the descriptors, outside the lock.
         var closed: [any File] = []
         ring.withLock { ring in
             var looks = 2 * ring.slots.count + 1
@@ -112,8 +113,8 @@ final class FilePool: FileSystem {
 
 /// A file's place in the pool.
 ///
-/// `@unchecked Sendable`: `place` is touched under the pool's lock alone, the rest is behind a lock
-/// of its own, which is the innermost.
+/// `@unchecked Sendable`: `place` is used only under the pool's lock, and the rest has a lock of its
+/// own.
 private final class FileSlot: @unchecked Sendable {
     private struct State: Sendable {
         var file: (any File)?
@@ -121,7 +122,7 @@ private final class FileSlot: @unchecked Sendable {
         var wasWritten = false
     }
     private let state = Guarded(State(), rank: .pooledFile)
-    /// In the ring; nil while it has no descriptor.
+    /// Its index in the ring; nil while it has no descriptor.
     var place: Int?
 
     /// The open file, which then counts as used.
@@ -144,7 +145,7 @@ private final class FileSlot: @unchecked Sendable {
     func noteWrite() { state.withLock { $0.wasWritten = true } }
     func forgetWrite() { state.withLock { $0.wasWritten = false } }
 
-    /// Whether it was used since the hand last came by.
+    /// Whether it was used since the hand last passed it.
     func takeUsed() -> Bool {
         state.withLock { state in
             defer { state.wasUsed = false }
@@ -160,7 +161,8 @@ private final class FileSlot: @unchecked Sendable {
     }
 }
 
-/// A file whose descriptor comes and goes. Its path must name the same file as long as it is used.
+/// A file whose descriptor may be closed and reopened. Its path must name the same file while it is in
+/// use.
 private final class PooledFile: File {
     let path: String
     private let slot: FileSlot
@@ -186,7 +188,7 @@ private final class PooledFile: File {
         }
     }
 
-    /// None that would stay: see `holding`.
+    /// It has no stable descriptor. See `holding`.
     var descriptor: CInt? { nil }
     func holding() throws(FileError) -> any File { try current }
     func size() throws(FileError) -> Int { try current.size() }
@@ -206,7 +208,7 @@ private final class PooledFile: File {
     }
     func synchronize() throws(FileError) {
         let file = try current
-        // What is written meanwhile is written after.
+        // Before the sync, so that a write during it counts as unsynced.
         noteSynchronization()
         do throws(FileError) {
             try file.synchronize()

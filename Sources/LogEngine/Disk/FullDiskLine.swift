@@ -1,7 +1,7 @@
 internal import ApusPrimitives
 
-/// Tells the operator that a log directory has no room: at the first write that is refused, then once
-/// a minute as long as more are, with their number.
+/// Logs that a directory is full: at the first rejected write, and then at most once a minute, with the
+/// number of rejected writes.
 final class FullDiskLine: Sendable {
     private struct State {
         var next = MonotonicTime(nanoseconds: .min)
@@ -19,7 +19,7 @@ final class FullDiskLine: Sendable {
         self.world = world
     }
 
-    /// A write was refused for want of room.
+    /// A write has failed for lack of space.
     func note() {
         let now = world.clock.monotonic()
         let refused = state.withLock { state -> Int? in

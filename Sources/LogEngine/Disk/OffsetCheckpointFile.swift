@@ -1,23 +1,22 @@
 internal import ApusPrimitives
 
-/// One offset checkpoint of a directory as it is on disk, and the only writer of it.
+/// One offset checkpoint of a directory. It keeps a copy in memory, and is the file's only writer.
 ///
-/// Everything happens under this file's own lock, which may be taken before a log's lock and never
-/// while one is held.
+/// Its lock may be taken before a log's lock, but never under one.
 final class OffsetCheckpointFile: Sendable {
     private struct Stored: Sendable {
         var offsets: [TopicPartition: Offset]
-        /// The file says something else, whatever `offsets` are.
+        /// The file is damaged, so it has to be written even if `offsets` has not changed.
         var isLost: Bool
     }
 
     private let kind: OffsetCheckpoint
     private let directory: String
     private let stored: Guarded<Stored>
-    /// The file could not be believed when the directory was opened, and counted as empty.
+    /// The file was damaged when the directory was opened, and counted as empty.
     let wasLost: Bool
 
-    /// - Throws: `io` where the file may be whole and cannot be read now.
+    /// - Throws: `io` if the file may be intact but cannot be read now.
     init(reading kind: OffsetCheckpoint, in directory: String, _ context: DirectoryContext)
         throws(LogError)
     {
@@ -39,7 +38,7 @@ final class OffsetCheckpointFile: Sendable {
 
     subscript(partition: TopicPartition) -> Offset? { stored.withLock { $0.offsets[partition] } }
 
-    /// Replaces the file with what `gather` returns, unless that is what it says already.
+    /// Replaces the file with the result of `gather`, unless that is unchanged.
     func replace(
         _ context: DirectoryContext, gather: () -> [TopicPartition: Offset]
     ) throws(LogError) {
@@ -51,17 +50,17 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
-    /// Writes the file again if it could not be believed, with what is known since.
+    /// Rewrites the file if it is damaged.
     func replaceIfLost(_ context: DirectoryContext) throws(LogError) {
         try stored.withLock { (stored) throws(LogError) in
             if stored.isLost { try change([], to: nil, &stored, context) }
         }
     }
 
-    /// Replaces what the file says for one partition.
+    /// Sets the offset of one partition.
     ///
-    /// - Parameter offset: asked under the file's lock, so that nothing later is written before it;
-    ///   nil leaves the file as it is.
+    /// - Parameter offset: called under the file's lock, so that an older value cannot overwrite a
+    ///   newer one. nil changes nothing.
     func set(
         _ partition: TopicPartition, _ context: DirectoryContext,
         to offset: () throws(LogError) -> Offset?
@@ -72,7 +71,7 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
-    /// Replaces what the file says for one partition where it does not reach `offset`, as `set`.
+    /// Like `set`, but only if the partition's offset is below `offset`.
     func raise(
         _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext,
         by current: () throws(LogError) -> Offset?
@@ -81,7 +80,7 @@ final class OffsetCheckpointFile: Sendable {
         try set(partition, context, to: current)
     }
 
-    /// Makes sure the file does not say more than `offset` for a partition.
+    /// Lowers the partition's offset to `offset`, if it is higher.
     func lower(
         _ partition: TopicPartition, to offset: Offset, _ context: DirectoryContext
     ) throws(LogError) {
@@ -102,8 +101,7 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
-    /// Takes partitions out of the file: what it says was about logs of the same names that are
-    /// gone.
+    /// Removes the entries of partitions whose logs are gone.
     func forget(
         _ partitions: [TopicPartition], _ context: DirectoryContext
     ) throws(LogError) {
@@ -113,7 +111,7 @@ final class OffsetCheckpointFile: Sendable {
         }
     }
 
-    /// Changes the table in place, and back where the file cannot be written.
+    /// Changes the offsets in place, and restores them if the file cannot be written.
     private func change(
         _ partitions: [TopicPartition], to offset: Offset?, _ stored: inout Stored,
         _ context: DirectoryContext

@@ -3,12 +3,12 @@ internal import Synchronization
 
 /// Runs independent steps that wait for one disk on several threads, so that their waits overlap.
 ///
-/// The calling thread takes part, and waits only for steps that another thread has begun. So it never
+/// The calling thread takes part, and waits only for steps that another thread has started. So it never
 /// depends on a free background thread.
 ///
-/// Bound: its threads have a lane of their own, so a disk that hangs holds up no round of another disk.
+/// Bound: its threads have a lane of their own, so a disk that hangs does not delay another disk.
 final class OverlappedWaits: Sendable {
-    /// Carries out a step, by its number. Steps run in any order, on any thread.
+    /// Runs the step with this number. Steps run in any order, on any thread.
     typealias Step = @Sendable (Int) throws(FileError) -> Void
 
     private let background: any BackgroundWork
@@ -55,7 +55,7 @@ final class OverlappedWaits: Sendable {
 /// Steps that several threads take one by one.
 private final class StepQueue: Sendable {
     private struct State: Sendable {
-        /// nil once no more may begin, so that a job that comes late holds no file.
+        /// nil once no more steps may start, so that a late job holds no file open.
         var step: OverlappedWaits.Step?
         var left: Range<Int>
         var running = 0
@@ -70,7 +70,7 @@ private final class StepQueue: Sendable {
         state = Guarded(State(step: step, left: 0..<count))
     }
 
-    /// Carries out steps until none is left to begin.
+    /// Runs steps until none is left to start.
     func work() {
         while let (number, step) = begin() {
             do throws(FileError) {

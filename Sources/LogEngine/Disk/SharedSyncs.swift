@@ -20,12 +20,12 @@ final class SharedSyncs: Sendable {
 
     var hasVolume: Bool { volume != nil }
 
-    /// Returns when the files are on disk. No step begins after one has failed. What this throws has to
-    /// take the directory offline.
+    /// Returns when the files are on disk. No step starts after one has failed. After an error, the
+    /// caller must take the directory offline.
     ///
     /// - Parameters:
-    ///   - files: how many files and directories all steps sync.
-    ///   - isWhole: the file system has to be synced as a whole, if it can be.
+    ///   - files: how many files and directories the steps sync in all.
+    ///   - isWhole: sync the whole file system if possible, whatever it costs.
     func synchronize(
         files: Int, inSteps steps: Int, isWhole: Bool = false,
         _ step: @escaping OverlappedWaits.Step
@@ -42,9 +42,10 @@ final class SharedSyncs: Sendable {
         }
     }
 
-    /// Syncs all that the last owner of so many logs wrote, if one call can. Returns whether it did.
+    /// Syncs everything that the last owner wrote with one call, if there is such a call and there are
+    /// enough logs. Returns whether it did.
     ///
-    /// Its cost is not noted: it says nothing about later syncs.
+    /// Its cost is not recorded, because it says nothing about later syncs.
     func synchronizeLeftovers(ofLogs count: Int) throws(FileError) -> Bool {
         guard let volume, count >= Self.leastLogsForFileSystem else { return false }
         try volume.synchronize()

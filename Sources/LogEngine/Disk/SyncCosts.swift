@@ -1,17 +1,16 @@
-/// Chooses between a sync of each file and one of the whole file system, by what each has cost.
+/// Chooses between syncing each file and syncing the whole file system, by their measured costs.
 ///
-/// Starts from what a fast disk takes, where one `syncfs` is the cheaper from four files on. Then it
-/// learns, because a whole file system's sync waits for other processes' data too. The way that is not
-/// taken is credited a share of the time that the other takes, so it is tried again in the end, and such
-/// tries take about a sixteenth of the time, however slow they are.
+/// It starts with the costs of a fast disk, where `syncfs` is cheaper from four files on. It then
+/// learns, because `syncfs` also waits for the data of other processes. The estimate of the unused way
+/// decays, so that way is tried again eventually. Such tries take about a sixteenth of the time.
 struct SyncCosts: Sendable {
-    /// Nanoseconds, as sliding averages.
+    /// Moving averages, in nanoseconds.
     private var eachFile: Int64 = 200_000
     private var fileSystem: Int64 = 700_000
 
-    /// An average moves by one part in so many towards what is measured.
+    /// Each measurement moves its average by this fraction (1/n) of the difference.
     private static let learning: Int64 = 4
-    /// One part in so many of a sync's time is credited to the other way.
+    /// This fraction (1/n) of a sync's time is subtracted from the other way's estimate.
     private static let credit: Int64 = 64
 
     func prefersFileSystem(toFiles count: Int) -> Bool {
@@ -19,7 +18,7 @@ struct SyncCosts: Sendable {
         return count > 1 && (overflow || files > fileSystem)
     }
 
-    /// Learns from a sync of `count` files. A clock that stood still teaches nothing.
+    /// Learns from a sync of `count` files. A duration of zero is ignored.
     mutating func note(files count: Int, nanoseconds: Int64) {
         guard count > 0, nanoseconds > 0 else { return }
         eachFile += (nanoseconds / Int64(count) - eachFile) / Self.learning

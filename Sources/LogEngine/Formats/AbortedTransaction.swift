@@ -1,17 +1,17 @@
 package import ApusPrimitives
 
-/// A transaction that was aborted: an entry of the `.txnindex` of the segment that holds its
-/// marker. Readers of committed data pass over what the producer wrote within.
+/// An entry of the `.txnindex` of the segment that holds the transaction's abort marker. Readers of
+/// committed data skip the producer's records between the two offsets.
 package struct AbortedTransaction: Sendable, Equatable {
     package let producerID: ProducerID
-    /// Of the producer's first record in the transaction, which may lie in an earlier segment.
+    /// The transaction's first record, which may be in an earlier segment.
     package let firstOffset: Offset
-    /// The marker's.
+    /// The offset of the marker.
     package let lastOffset: Offset
-    /// All below was decided when the marker was written: the first offset of the oldest other
-    /// transaction then open, or the offset after the marker.
+    /// The last stable offset when the marker was written: the start of the oldest other open
+    /// transaction, or the offset after the marker.
     package let lastStableOffset: Offset
-    /// Of the entry's layout. Only 0 exists.
+    /// The version of the entry's layout. Only 0 exists.
     package let version: Int16
 
     package init(
@@ -24,7 +24,7 @@ package struct AbortedTransaction: Sendable, Equatable {
         version = 0
     }
 
-    /// Whether the entry can be one of a segment that begins at `base`.
+    /// Whether the entry could belong to a segment with base offset `base`.
     package func isPlausible(inSegmentAt base: Offset) -> Bool {
         version == 0 && producerID > .none && firstOffset >= .zero && firstOffset < lastOffset
             && lastOffset >= base && lastStableOffset >= .zero

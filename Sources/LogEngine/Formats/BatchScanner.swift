@@ -1,18 +1,18 @@
 package import ApusPrimitives
 package import ApusRecordFormat
 
-/// Goes from batch header to batch header through a segment file, in pieces that grow while the
-/// batches are small.
+/// Walks the batch headers of a segment file. It reads in chunks that grow while the batches are small.
+/// `BatchReader` is the other walk, for callers that need the records.
 package struct BatchScanner {
     package enum Step {
         case batch(RecordBatchHeader)
         case end
-        /// What lies at `position` is not a complete batch; the text says why.
+        /// The bytes at `position` are not a whole batch. The text says why.
         case damage(String)
     }
 
     private let file: any File
-    /// Nothing at or after this position is looked at.
+    /// Nothing from this position on is read.
     private let end: Int
     /// Where the next batch begins.
     package private(set) var position: Int
@@ -52,7 +52,7 @@ package struct BatchScanner {
     package mutating func pass(_ header: RecordBatchHeader) { position += header.sizeInBytes }
 
     private mutating func fill() throws(FileError) {
-        // Small batches follow one another: the next piece may be larger.
+        // The batches are small, so a larger chunk saves reads.
         if !chunk.isEmpty, position < chunkStart + chunk.count + RecordBatchHeader.size {
             chunkSize = min(chunkSize * 2, Self.largestChunk)
         }
@@ -60,8 +60,8 @@ package struct BatchScanner {
         chunkStart = position
     }
 
-    /// Compares the checksum of the batch at `start` with its bytes, read in pieces so that a
-    /// length that lies costs no memory. Returns what is wrong, or nil.
+    /// Verifies the checksum of the batch at `start`. It reads in chunks, so a damaged length costs no
+    /// memory. Returns what is wrong, or nil.
     package static func verify(
         _ header: RecordBatchHeader, in file: any File, at start: Int, buffer: ByteStorage
     ) throws(FileError) -> String? {
@@ -91,7 +91,7 @@ package struct BatchScanner {
     private static let checksumStart = 8 + 4 + 4 + 1 + 4
 }
 
-/// A batch and where it lies in its segment.
+/// A batch's header and its position in the segment.
 struct LocatedBatch {
     let position: Int
     let header: RecordBatchHeader

@@ -2,7 +2,7 @@ package import ApusPrimitives
 
 /// Kafka's text checkpoints: a version (0), the number of lines, the lines.
 package enum CheckpointText {
-    /// Files above this are not read.
+    /// Larger files are not read.
     package static let sizeLimit = 64 << 20
 
     package static func encode(_ lines: [String]) -> Bytes {
@@ -11,7 +11,7 @@ package enum CheckpointText {
         return Bytes(text)
     }
 
-    /// The lines after the head, each split at spaces.
+    /// Returns the lines after the header, each split at spaces.
     package static func decode(
         _ bytes: Bytes, fields: Int, file: String
     ) throws(LogError) -> [[Substring]] {
@@ -19,10 +19,10 @@ package enum CheckpointText {
             .corrupt(file: file, position: line, reason: "line \(line + 1): \(reason)")
         }
         guard let text = bytes.text else { throw damaged(0, "not text") }
-        // By bytes: a character of a string costs several times as much, and there may be a line
-        // for each of many thousand partitions.
+        // Split bytes, not characters, which cost several times as much. There may be thousands of
+        // lines.
         let lines = text.utf8.split(separator: UInt8(ascii: "\n")).map { Substring($0) }
-        // Kafka makes the file empty and fills it when it first has something to say.
+        // Kafka creates the file empty, and fills it later.
         guard let version = lines.first else { return [] }
         guard version == "0" else { throw damaged(0, "version \(version), 0 expected") }
         guard lines.count > 1, let count = Int(lines[1]), count == lines.count - 2 else {
@@ -74,7 +74,7 @@ package enum OffsetCheckpoint: String {
         return offsets
     }
 
-    /// What the directory does without the file, for the operator.
+    /// What happens if the file is lost, for the operator.
     var consequence: String {
         switch self {
         case .recoveryPoint:
@@ -124,7 +124,7 @@ package enum PartitionMetadata {
         guard let text = bytes.text else {
             throw .corrupt(file: file, position: 0, reason: "not text")
         }
-        // As it was written, which a start finds once for each partition.
+        // The fast path for a file exactly as it was written. A start reads one for each partition.
         if text.utf8.starts(with: head.utf8),
             let id = bytes.slice(head.utf8.count..<bytes.count).text, let topic = TopicID(id)
         {

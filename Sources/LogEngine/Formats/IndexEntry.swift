@@ -5,11 +5,11 @@ package protocol IndexEntry: Sendable, Equatable {
     static var size: Int { get }
     init(from bytes: Bytes, at position: Int)
     func write(into writer: inout ByteWriter)
-    /// Whether this entry may stand after `earlier`: indexes grow in both columns.
+    /// Whether this entry may follow `earlier`. Both columns of an index ascend.
     func mayFollow(_ earlier: Self) -> Bool
 }
 
-/// `.index`: a batch's last offset, less the segment's base, and where the batch begins.
+/// An entry of `.index`: a batch's last offset relative to the segment's base, and its position.
 package struct OffsetIndexEntry: IndexEntry {
     package let relativeOffset: Int32
     package let position: Int32
@@ -36,8 +36,8 @@ package struct OffsetIndexEntry: IndexEntry {
     }
 }
 
-/// `.timeindex`: the greatest timestamp so far, and the last offset of the batch that brought it,
-/// less the segment's base.
+/// An entry of `.timeindex`: the greatest timestamp so far, and the last offset of the batch that has
+/// it, relative to the segment's base.
 package struct TimeIndexEntry: IndexEntry {
     package let timestamp: Timestamp
     package let relativeOffset: Int32
@@ -65,10 +65,10 @@ package struct TimeIndexEntry: IndexEntry {
 }
 
 extension IndexEntry {
-    /// How many of the first `count` entries of a file stand before the zeros at its end. Kafka
-    /// makes the indexes of its newest segment at full size and cuts them when it leaves the
-    /// segment, which a crash prevents. No entry is all zeros: a batch that has an entry does not
-    /// begin the segment.
+    /// How many of a file's first `count` entries come before the zeros at its end.
+    ///
+    /// Kafka creates the indexes of its active segment at full size and trims them when it rolls, which
+    /// a crash prevents. No real entry is all zeros, because a segment's first batch gets no entry.
     package static func countBeforeZeros(in file: any File, of count: Int) throws(FileError) -> Int
     {
         func isZero(_ number: Int) throws(FileError) -> Bool {

@@ -1,8 +1,8 @@
 package import ApusPrimitives
 
-/// Which leader wrote from which offset on: the content of `leader-epoch-checkpoint` (KIP-101).
+/// The offset at which each leader epoch starts: the contents of `leader-epoch-checkpoint` (KIP-101).
 ///
-/// Invariant: both columns grow from entry to entry.
+/// Invariant: both columns ascend strictly.
 package struct LeaderEpochs: Sendable, Equatable {
     package struct Entry: Sendable, Equatable {
         package let epoch: LeaderEpoch
@@ -10,31 +10,30 @@ package struct LeaderEpochs: Sendable, Equatable {
     }
 
     private(set) var entries: [Entry] = []
-    /// What the file says, as far as that is known.
+    /// What the file holds, as far as is known.
     private var written: [Entry] = []
 
     init() {}
 
-    /// Entries as a file has them; those that break the order are dropped.
+    /// Entries that are out of order are dropped.
     init(checkpoint: [Entry]) {
         for entry in checkpoint { find(entry.epoch, from: entry.start) }
         written = entries
     }
 
-    /// Whether the file has to be written. What a crash loses of that, recovery finds again in the
-    /// batches, which carry their epoch.
+    /// Whether the file has to be written. If a crash loses the write, recovery finds the epochs in the
+    /// batches.
     ///
-    /// An epoch without records need not be in the file: who leads begins it again. So a stop does
-    /// not write a file for each log that was only read.
+    /// An epoch without records need not be in the file, because the leader starts it again. So a stop
+    /// writes no file for a log that was only read.
     func isDirty(logEnd: Offset) -> Bool {
         written != entries && !written.elementsEqual(entries.prefix { $0.start < logEnd })
     }
 
     var latest: LeaderEpoch? { entries.last?.epoch }
 
-    /// Takes note that records from `start` on are of `epoch`: a leader's, or those that a follower
-    /// appended. What contradicts it is forgotten, such as leaders that wrote nothing and so have
-    /// no offsets of their own.
+    /// Records that `epoch` starts at `start`. Entries that contradict it are dropped, such as those of
+    /// leaders that wrote nothing.
     mutating func assign(_ epoch: LeaderEpoch, from start: Offset) {
         guard epoch > .none else { return }
         while let last = entries.last,
@@ -46,14 +45,14 @@ package struct LeaderEpochs: Sendable, Equatable {
         entries.append(Entry(epoch: epoch, start: start))
     }
 
-    /// As `assign`, for batches found in a scan. The scan may begin in the middle of an epoch, and
-    /// what the file says of later ones is true as far as the log reaches.
+    /// Like `assign`, for a batch that a scan has found. It keeps existing entries, because the scan
+    /// may start in the middle of an epoch.
     mutating func find(_ epoch: LeaderEpoch, from start: Offset) {
         if epoch > entries.last?.epoch ?? .none { assign(epoch, from: start) }
     }
 
-    /// Kafka's answer for OffsetForLeaderEpoch: the largest epoch at or below `requested`, and
-    /// where the one after it starts. nil where the log knows no later epoch, or none at all.
+    /// The response to OffsetForLeaderEpoch: the largest epoch at or below `requested`, and the start
+    /// of the next one. nil if `requested` is newer than every epoch of the log.
     func end(of requested: LeaderEpoch, logEnd: Offset) -> EpochEnd? {
         guard requested > .none, let last = entries.last else { return nil }
         if requested == last.epoch { return EpochEnd(epoch: requested, endOffset: logEnd) }
@@ -67,14 +66,14 @@ package struct LeaderEpochs: Sendable, Equatable {
         entries.last { $0.start <= offset }?.epoch ?? .none
     }
 
-    /// Forgets what begins at or after a new log end.
+    /// Drops the epochs that start at or after the new log end offset.
     mutating func truncate(toEnd end: Offset) {
         while let last = entries.last, last.start >= end {
             entries.removeLast()
         }
     }
 
-    /// Forgets what ended at or before a new log start.
+    /// Drops the epochs that end at or before the new log start offset.
     mutating func truncate(toStart start: Offset) {
         while entries.count > 1, entries[1].start <= start {
             entries.removeFirst()
@@ -84,7 +83,7 @@ package struct LeaderEpochs: Sendable, Equatable {
         }
     }
 
-    /// Takes over what another log with the same records knows.
+    /// Copies the epochs of another log that has the same records.
     mutating func replace(with other: LeaderEpochs) { entries = other.entries }
 
     mutating func clear() {
@@ -92,12 +91,11 @@ package struct LeaderEpochs: Sendable, Equatable {
         entries = []
     }
 
-    /// Takes note that the file says what `epochs` had; something may have changed since.
+    /// Records that `epochs` has been written to the file. These may have changed since.
     mutating func noteWrite(of epochs: LeaderEpochs) { written = epochs.entries }
 }
 
-/// Where a leader epoch ended in a log: the first offset that is not of `epoch` or an earlier
-/// one.
+/// The end of a leader epoch: the first offset of a later epoch, or the log end offset.
 package struct EpochEnd: Sendable, Equatable {
     package let epoch: LeaderEpoch
     package let endOffset: Offset

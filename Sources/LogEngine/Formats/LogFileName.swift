@@ -1,6 +1,6 @@
 package import ApusPrimitives
 
-/// The name of a file in a partition's directory, taken apart.
+/// The parsed name of a file in a partition's directory.
 package enum LogFileName: Equatable {
     package enum Kind: String, CaseIterable {
         case log, index, timeindex, txnindex, snapshot
@@ -8,19 +8,20 @@ package enum LogFileName: Equatable {
 
     /// A file in use: `<20 digits>.<kind>`.
     case live(Offset, Kind)
-    /// Renamed away, to be removed.
+    /// A file that waits for its removal.
     case deleted
-    /// An unfinished result of cleaning: the originals are still there.
+    /// An unfinished result of cleaning. The original segments still exist.
     case cleaned(Offset?)
-    /// A finished result of cleaning that had not yet taken the originals' place.
+    /// A finished result of cleaning that has not replaced the original segments yet.
     case swap(Offset, Kind)
     /// An unfinished replacement of a small file.
     case temporary
-    /// `leader-epoch-checkpoint`, `partition.metadata`, and whatever else.
+    /// Any other file, such as `leader-epoch-checkpoint` and `partition.metadata`.
     case other
 
     package init(_ name: String) {
-        // By bytes: a start takes several names apart for each of many thousand partitions.
+        // Compares bytes, not characters: a start parses several names for each of thousands of
+        // partitions.
         let bytes = name[...].utf8
         let dot = bytes.lastIndex(of: UInt8(ascii: ".")) ?? bytes.endIndex
         func ends(in suffix: String) -> Bool { bytes[dot...].elementsEqual(suffix.utf8) }

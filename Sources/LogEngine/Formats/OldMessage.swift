@@ -1,12 +1,11 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Messages of format 0 and 1, which Kafka wrote before 0.11. They are recognised so that they can
-/// be refused by name: to a reader of batches they look like damage, and damage at a log's end is
-/// cut off.
+/// Messages of format 0 and 1, which Kafka wrote before 0.11. They are recognised only to give a clear
+/// error. Otherwise they would look like damage, and recovery would truncate them.
 ///
-/// Layout: offset (8), size (4), CRC-32 of what follows (4), magic (1), and then at least
-/// attributes (1), key length (4) and value length (4).
+/// Layout: offset (8), size (4), CRC-32 of what follows (4), magic (1), and then at least attributes
+/// (1), key length (4) and value length (4).
 enum OldMessage {
     private static let headSize = 17
     private static let sizePosition = 8
@@ -14,10 +13,10 @@ enum OldMessage {
     private static let checksumPosition = 12
     private static let magicPosition = 16
     private static let smallest = 14
-    /// More than any broker of that time took.
+    /// Larger than any message that such a broker accepted.
     private static let largest = 64 << 20
 
-    /// The format of the whole message that begins at `position` of `file`; nil where none does.
+    /// The format of the whole message at `position`; nil if there is none.
     static func format(
         in file: any File, at position: Int, end: Int
     ) throws(FileError) -> Int8? {

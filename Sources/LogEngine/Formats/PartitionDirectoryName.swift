@@ -3,9 +3,9 @@ package import ApusPrimitives
 /// The name of a directory inside a log directory.
 package enum PartitionDirectoryName: Equatable {
     case live(TopicPartition)
-    /// Of a deleted log, or of a copy that was not finished; its files go away later.
+    /// A deleted log or an unfinished copy. Its files are removed later.
     case deleted
-    /// Kafka's `-stray` directories, and what else is not ours to touch.
+    /// Kafka's `-stray` directories, and anything else that must be left alone.
     case other
 
     package static let metadataTopic = "__cluster_metadata"
@@ -30,7 +30,8 @@ package enum PartitionDirectoryName: Equatable {
         self = .live(TopicPartition(topic: String(topic), partition: .init(partition)))
     }
 
-    /// `….<32 hexadecimal digits>-delete`, or `-future`, and nothing less: what has the name is removed.
+    /// Exactly `….<32 hexadecimal digits>-delete` or `-future`. The match is strict, because such
+    /// directories are removed.
     private static func isDeletedName(_ name: String) -> Bool {
         guard let ending = ["-delete", "-future"].first(where: name.hasSuffix) else { return false }
         let stem = name.utf8.dropLast(ending.utf8.count)
@@ -58,18 +59,18 @@ package enum PartitionDirectoryName: Equatable {
         name(of: partition, unique, ending: "-delete")
     }
 
-    /// Where a copy of a log is filled that lies in another log directory.
+    /// Where a log from another log directory is copied to.
     static func copyName(of partition: TopicPartition, unique: UUID128) -> String {
         name(of: partition, unique, ending: "-future")
     }
 
-    /// Where a log is kept that no topic owns. Reads as `other`.
+    /// Where a log without a topic is kept. It parses as `other`.
     static func strayName(of partition: TopicPartition, unique: UUID128) -> String {
         name(of: partition, unique, ending: "-stray")
     }
 
-    /// `<topic>-<partition>.<32 hexadecimal digits><ending>`, the topic cut so that the whole has
-    /// at most 255 bytes.
+    /// `<topic>-<partition>.<32 hexadecimal digits><ending>`. The topic is shortened so that the name
+    /// has at most 255 bytes.
     private static func name(
         of partition: TopicPartition, _ unique: UUID128, ending: String
     ) -> String {

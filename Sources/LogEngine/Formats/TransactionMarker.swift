@@ -1,10 +1,10 @@
 internal import ApusPrimitives
 package import ApusRecordFormat
 
-/// What a log needs of the control batch that ends a producer's transaction (KIP-98).
+/// The contents of the control batch that ends a producer's transaction (KIP-98).
 package struct TransactionMarker: Sendable, Equatable {
     package let result: ControlRecord.TransactionResult
-    /// Of the coordinator that wrote the marker.
+    /// The epoch of the coordinator that wrote the marker.
     package let coordinatorEpoch: Int32
 
     /// A marker takes 78 bytes.

@@ -10,10 +10,10 @@ extension Log {
         return false
     }
 
-    /// What the last round did; nil when there was none since the start.
+    /// The last round's report; nil if there was none since the start.
     package var lastCleaning: CleaningReport? { cleaning.withLock { $0.last } }
 
-    /// Up to where the log has been cleaned, as the directory's checkpoint says.
+    /// The cleaner offset from the directory's checkpoint.
     package var cleanedUpTo: Offset? { checkpoints.cleaner[topicPartition] }
 
     /// What could be cleaned now. May read records: see `checkTimes`.
@@ -32,15 +32,15 @@ extension Log {
             )
         }
         if range.isReset {
-            // Retention moves the start of a log beyond what was cleaned, day by day.
+            // With retention this is normal: the log start offset passes the cleaner offset.
             if !cleanup.contains(.delete) {
                 context.world.log(
                     .warn,
                     "log \(topicPartition) does not contain its cleaner offset "
                         + "\(checkpoint ?? .none): the whole log counts as dirty")
             }
-            // Recovery takes a gap below the checkpoint for cleaning's work: so it must not lie
-            // above what is on disk, where the gap may be a crash's.
+            // Recovery accepts gaps below the cleaner offset. So it must not exceed the recovery point,
+            // above which a gap may come from a crash.
             try checkpoints.cleaner.set(topicPartition, context) {
                 min(range.firstDirty, recoveryPoint)
             }

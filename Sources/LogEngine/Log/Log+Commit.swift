@@ -1,23 +1,21 @@
 package import ApusPrimitives
 
 extension Log {
-    /// Returns when all records below `offset` are on disk, by a sync shared with whoever else
-    /// waits in the log directory. Appends go on meanwhile. Blocks.
+    /// Returns when all records below `offset` are on disk. The sync is shared with the other waiters
+    /// of the log directory, and appends go on meanwhile. Blocks.
     ///
-    /// - Throws: `offline` when a sync failed, which is never tried again; `offsetOutOfRange` where
-    ///   the log was cut below `offset`; `io` for a full disk that kept the leader epochs from
-    ///   being written, after which it can be called again.
+    /// - Throws: `offline` if a sync has failed; `offsetOutOfRange` if the log was truncated below
+    ///   `offset`; `io` if a full disk has no room for the leader epochs. Only the last may be retried.
     package func commit(upTo offset: Offset) throws(LogError) {
         if try isOnDisk(below: offset) { return }
         try commit(upTo: offset, .records)
     }
 
-    /// As `commit(upTo:)`, for a thread that must not block: calls `body` once, when the records
-    /// are on disk (nil) or will not be.
+    /// Like `commit(upTo:)`, for a thread that must not block. It calls `body` once, with nil or an
+    /// error.
     ///
-    /// `body` is called from a background thread, or from this one before the call returns: when
-    /// the records are on disk already, or there is no hope of a sync (`syncRefused`, with too much
-    /// work in the background). It must neither block nor call what blocks.
+    /// `body` usually runs on a background thread. It runs before this returns if the records are on
+    /// disk already, or if the background queue is full (`syncRefused`). It must not block.
     package func commit(upTo offset: Offset, then body: @escaping @Sendable (LogError?) -> Void) {
         do throws(LogError) {
             if try isOnDisk(below: offset) { return body(nil) }
@@ -35,7 +33,7 @@ extension Log {
         try commit(upTo: try logEndOffset, .everything)
     }
 
-    /// As `flush`, for who needs no more than what lies below `offset`.
+    /// Flushes, unless everything below `offset` is on disk already.
     func flush(below offset: Offset) throws(LogError) {
         if try !isOnDisk(below: offset) { try flush() }
     }
@@ -90,11 +88,11 @@ extension Log: Flushable {
         }
     }
 
-    /// Replaces `leader-epoch-checkpoint`, durably, where the log knows something else. Blocks.
+    /// Durably replaces `leader-epoch-checkpoint` if the epochs have changed. Blocks.
     ///
-    /// - Throws: `io` for a full disk: the file says what it said before.
+    /// - Throws: `io` for a full disk, with the file unchanged.
     func writeEpochs() throws(LogError) {
-        // Who comes later writes what is later.
+        // The epochs are read under this lock, so older ones never overwrite newer ones.
         try epochFile.withLock { (file) throws(LogError) in
             file.wasOvertaken = true
             try replaceEpochs()
@@ -112,11 +110,11 @@ extension Log: Flushable {
         }
     }
 
-    /// Gives the staged file its name. If `writeEpochs` came in between, what was staged may tell of
-    /// records that are gone, so the file is written again. Blocks.
+    /// Renames the staged file. If `writeEpochs` has run since, the staged epochs may be stale, so the
+    /// file is written again. Blocks.
     ///
-    /// - Parameter isNameSynced: the caller syncs the log's directory afterwards, before anything counts
-    ///   as flushed.
+    /// - Parameter isNameSynced: the caller syncs the log's directory afterwards, before anything
+    ///   counts as flushed.
     func installEpochs(isNameSynced: Bool) throws(LogError) {
         try epochFile.withLock { (file) throws(LogError) in
             let staged = exchange(&file, with: StagedEpochs())
@@ -169,9 +167,9 @@ extension Log: Flushable {
         try withContents { (contents, _) throws(LogError) in contents.epochs.noteWrite(of: epochs) }
     }
 
-    /// Takes note that a plan, if there was one, has been carried out.
+    /// Call this after a plan has run, or with nil if there was none.
     ///
-    /// - Throws: `offline` if a sync has failed meanwhile: then nothing counts as flushed any more.
+    /// - Throws: `offline` if a sync has failed meanwhile. Nothing counts as flushed then.
     func finish(_ plan: FlushPlan?) throws(LogError) -> CommitProgress {
         try withContents { (contents, _) throws(LogError) in
             if let plan { contents.finish(plan) }

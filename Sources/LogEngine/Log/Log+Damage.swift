@@ -1,13 +1,13 @@
 package import ApusPrimitives
 
-/// A place in a log where something else lies than the batch that was written there.
+/// A place in a log whose bytes are not the batch that was written there.
 package struct DamagedPlace: Sendable, Equatable {
     package let file: String
     package let position: Int
     package let reason: String
-    /// The records before it end here.
+    /// The end offset of the last valid batch before it.
     package let offset: Offset
-    /// Where reading can go on, somewhat after it.
+    /// A later offset at which reading can go on.
     package let next: Offset
 }
 
@@ -15,33 +15,33 @@ extension DamagedPlace: CustomStringConvertible {
     package var description: String { "\(file) at position \(position)" }
 }
 
-/// What reading a part of a log again has shown.
+/// The result of checking a part of a log.
 package enum CheckedPart: Sendable, Equatable {
-    /// Every batch below the offset is what was written.
+    /// Every batch below the offset is intact.
     case sound(upTo: Offset, byteCount: Int)
     case damaged(DamagedPlace)
     /// There is nothing to read.
     case end
 }
 
-/// What became of a damaged place.
+/// The result of a repair.
 package enum RepairResult: Sendable, Equatable {
-    /// So many bytes were rewritten.
+    /// This many bytes were rewritten.
     case repaired(byteCount: Int)
-    /// The damage is gone, and maybe the records, too.
+    /// The damage is gone, perhaps because its records have been deleted.
     case notNeeded
-    /// The batches are others than those that were here, as in logs that were compacted at other times.
+    /// The other replica has different batches there, as after compaction at different times.
     case doesNotFit
 }
 
-/// Finding damage in what was written long ago, and writing it again from another replica.
+/// Finds damage in old records, and repairs it with another replica's batches.
 extension Log {
-    /// Reads a part of one segment again, from the batch that holds `offset` on. Blocks.
+    /// Reads and checks a part of one segment, from the batch that holds `offset` on. Blocks.
     ///
     /// - Parameters:
-    ///   - byteCount: about so many bytes.
-    ///   - isClosedOnly: whether to leave out the segment that is appended to.
-    ///   - checksEpochs: whether a leader epoch that differs from the log's record of epochs is damage.
+    ///   - byteCount: about how much to read.
+    ///   - isClosedOnly: skip the active segment.
+    ///   - checksEpochs: a batch's leader epoch must match the log's list of epochs.
     package func check(
         from offset: Offset, byteCount: Int, isClosedOnly: Bool, checksEpochs: Bool = true
     ) throws(LogError) -> CheckedPart {
@@ -50,7 +50,7 @@ extension Log {
             return .sound(
                 upTo: place.offset, byteCount: place.position - part.start.position)
         }
-        // What was cut or cleaned away meanwhile looks like damage, too.
+        // A concurrent truncation or cleaning looks like damage too, so check again without them.
         return try restructure { () throws(LogError) in
             guard let part = try self.part(from: offset, isClosedOnly, checksEpochs) else {
                 return .end
@@ -82,10 +82,9 @@ extension Log {
             next: next)
     }
 
-    /// Writes batches that another replica has over a damaged place, as far as they belong there. On
-    /// return they are on disk. Blocks.
+    /// Overwrites a damaged place with another replica's batches, and syncs them. Blocks.
     ///
-    /// - Parameter batches: from the place's offset on; what comes after them does no harm.
+    /// - Parameter batches: from the place's offset on. Extra batches at the end are ignored.
     package func repair(
         _ place: DamagedPlace, with batches: Bytes
     ) throws(LogError) -> RepairResult {
@@ -95,7 +94,7 @@ extension Log {
                 found.position == place.position
             else { return .notNeeded }
             guard let count = part.fit(batches, at: found) else { return .doesNotFit }
-            // A write that ends halfway leaves what was there before: damage.
+            // A partial write leaves the place as damaged as before.
             try context.writing { () throws(FileError) in
                 try part.file.write(batches.slice(0..<count), at: found.position)
             }
@@ -107,10 +106,10 @@ extension Log {
         }
     }
 
-    /// Damage is found again within so many bytes.
+    /// A repair finds the damage again within this many bytes.
     private static var searchBytes: Int { 4 << 20 }
 
-    /// Closes a log that was opened for `check` alone: a log that nobody uses costs nothing.
+    /// Closes a log that was opened only for `check`, so that an unused log costs nothing.
     package func closeAfterCheck() throws(LogError) {
         let now = context.world.clock.wall()
         try closeIfUnchanged { (contents, configuration) throws(LogError) in

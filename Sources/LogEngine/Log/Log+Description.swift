@@ -1,6 +1,6 @@
 package import ApusPrimitives
 
-/// What a log says of itself.
+/// A log's offsets, sizes and producers.
 extension Log {
     /// The first offset that can be read.
     package var logStartOffset: Offset {
@@ -16,7 +16,7 @@ extension Log {
         }
     }
 
-    /// Where the segment begins that is appended to. Compaction knows no record from there on.
+    /// The base offset of the active segment. Compaction changes nothing from there on.
     package var activeSegmentOffset: Offset {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in
@@ -32,8 +32,8 @@ extension Log {
         }
     }
 
-    /// Start, end and size at one moment. A log that nobody has used since a clean stop is opened
-    /// for it once, and then answers from memory, though housekeeping closes it again.
+    /// Start, end and size at one moment. A log that is unused since a clean stop is opened once for
+    /// this. The result is kept, even after housekeeping has closed the log again.
     package var extent: LogExtent {
         get throws(LogError) {
             try state.withLock { (state) throws(LogError) in
@@ -53,7 +53,7 @@ extension Log {
         }
     }
 
-    /// All below is on disk.
+    /// Everything below this offset is on disk.
     package var recoveryPoint: Offset {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in contents.recoveryPoint }
@@ -90,12 +90,14 @@ extension Log {
         }
     }
 
-    /// The offset below which records are replicated: retention and the last stable offset stop
-    /// there, and checkpoints record it. nil, where nobody replicates, stands for the log's end: so
-    /// that of a replicated log is set before the log is claimed.
+    /// The offset below which records are replicated. Retention and the last stable offset stop there,
+    /// and checkpoints record it.
     ///
-    /// Transactions that were decided above the one restored are known as such when the log is
-    /// opened. A truncation lowers it to the log's end, in the checkpoint too.
+    /// nil means the log end offset, for a log without replicas. So set it before claiming a replicated
+    /// log.
+    ///
+    /// When the log is opened, transactions that ended above the restored value count as not replicated
+    /// yet. A truncation lowers it to the log end offset, in the checkpoint too.
     package var highWatermark: Offset? {
         get { state.withLock { $0.highWatermark } }
         set {
@@ -106,27 +108,28 @@ extension Log {
         }
     }
 
-    /// What the directory's `replication-offset-checkpoint` said at the start. Once the log is open, not above
-    /// the end that it had then.
+    /// The value in `replication-offset-checkpoint` at the start. Opening the log lowers it to the log
+    /// end offset.
     package var restoredHighWatermark: Offset? { state.withLock { $0.restoredHighWatermark } }
 
-    /// The log end offset, as far as that is known without opening the log: up to where it was flushed.
+    /// The log end offset, without opening the log. For a log that is not open, this is its recovery
+    /// point.
     package var knownEndOffset: Offset? {
         state.withLock { $0.contents?.endOffset ?? plan.flushedUpTo }
     }
 
-    /// Where consumers of committed data stop: the first offset of the oldest transaction that is
-    /// open or whose marker the high watermark has not passed; else the high watermark.
+    /// Where consumers of committed data stop. It is the start of the oldest transaction that is open,
+    /// or whose marker is not below the high watermark. Without one, it is the high watermark.
     package var lastStableOffset: Offset {
         get throws(LogError) {
             try withContents { (contents, _) throws(LogError) in contents.lastStableOffset }
         }
     }
 
-    /// Grows when records are cut off the end, or all of them are given up.
-    package var cutCount: Int {
+    /// Grows with each truncation.
+    package var truncationCount: Int {
         get throws(LogError) {
-            try withContents { (contents, _) throws(LogError) in contents.cutCount }
+            try withContents { (contents, _) throws(LogError) in contents.truncationCount }
         }
     }
 
@@ -142,7 +145,8 @@ extension Log {
                 LogBounds(
                     start: contents.startOffset.rawValue,
                     activeStart: contents.segments[contents.activeIndex].baseOffset.rawValue,
-                    stableEnd: contents.lastStableOffset.rawValue, cutCount: contents.cutCount)
+                    stableEnd: contents.lastStableOffset.rawValue,
+                    truncationCount: contents.truncationCount)
             }
         }
     }

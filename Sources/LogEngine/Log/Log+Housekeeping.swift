@@ -1,11 +1,11 @@
 package import ApusPrimitives
 
 extension Log {
-    /// Deletes what retention no longer keeps. Returns how many segments went: none of a log that
-    /// nobody has claimed. Blocks.
+    /// Deletes the segments that retention no longer keeps, and returns their number. It deletes
+    /// nothing from an unclaimed log. Blocks.
     ///
-    /// - Parameter byAge: false where another replica decides which records are too old, and says so
-    ///   by the log start offset.
+    /// - Parameter byAge: false if another replica decides which records are too old, and passes on its
+    ///   log start offset.
     @discardableResult
     package func applyRetention(now: Timestamp, byAge: Bool = true) throws(LogError) -> Int {
         guard isClaimed else { return 0 }
@@ -14,13 +14,13 @@ extension Log {
                 try checkTimes(olderThan: oldest, from: .zero)
             }
             let mark = highWatermark
-            let doomed = try withContents { (contents, configuration) throws(LogError) in
-                try contents.retire(
+            let deletable = try withContents { (contents, configuration) throws(LogError) in
+                try contents.advanceStartByRetention(
                     now: now, byAge: byAge, highWatermark: mark ?? contents.endOffset, configuration
                 )
             }
-            if doomed > 0 { try deleteOldest(doomed) }
-            return doomed
+            if deletable > 0 { try deleteOldest(deletable) }
+            return deletable
         }
     }
 
@@ -31,17 +31,17 @@ extension Log {
                 try checkTimes(olderThan: oldest, from: .zero)
             }
             return try withContents { (contents, configuration) throws(LogError) -> Offset? in
-                let doomed = try contents.countDoomed(
+                let deletable = try contents.countDeletable(
                     now: now, byAge: byAge,
                     highWatermark: contents.highWatermark ?? contents.endOffset, configuration)
-                if doomed == 0 { return nil }
-                let start = contents.end(ofSegment: doomed - 1)
+                if deletable == 0 { return nil }
+                let start = contents.end(ofSegment: deletable - 1)
                 return start > contents.startOffset ? start : nil
             }
         }
     }
 
-    /// Deletes segments that lie below the log's start, oldest first.
+    /// Deletes segments below the log start offset, oldest first.
     private func deleteOldest(_ count: Int) throws(LogError) {
         let (directory, delay, owesSnapshot) = try withContents {
             (contents, configuration) throws(LogError) in
@@ -52,22 +52,22 @@ extension Log {
         }
         let due = context.world.clock.monotonic().adding(milliseconds: delay)
         if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
-        // A segment made for the log to go on in is on disk before the others go.
+        // A new active segment must be on disk before the others are deleted.
         try context.synchronizeNames(in: directory)
         for _ in 0..<count {
-            // First out of the list, so that a failure in between leaves no segment without files.
+            // Remove it from the list first, so that a failure leaves no segment without files.
             let oldest = try withContents { (contents, _) throws(LogError) in
                 contents.removeOldest()
             }
             guard let oldest else { break }
             try context.deleteLater(oldest.paths, due: due)
-            // Before the next one goes: were that one's names alone to reach the disk, a crash
-            // would leave a hole between the segments.
+            // Sync before the next deletion. If only that one reached the disk, a crash would leave a
+            // hole between segments.
             try context.synchronizeNames(in: directory)
         }
         try removeSnapshots { $0.finishDeletion() }
         guard owesSnapshot else { return }
-        // The older snapshots must be gone for good before the empty one may go.
+        // The older snapshots must be gone from the disk before the empty one may be removed.
         try context.synchronizeNames(in: directory)
         context.removals.runAll(world: context.world)
         try removeSnapshots { (contents) throws(LogError) in try contents.writeOwedSnapshot() }
@@ -81,12 +81,11 @@ extension Log {
         try context.committing { () throws(FileError) in try context.files.removeIfPresent(paths) }
     }
 
-    /// Retention, rolling by age, forgetting of silent producers. Returns whether segments were
-    /// deleted, and whether the log is to be flushed, for its age or because segments were left.
+    /// Applies retention, rolls by age and expires producers. Returns whether segments were deleted,
+    /// and whether the log should be flushed.
     ///
-    /// A log that nobody has opened since a clean stop is opened for this once, and again when
-    /// retention may have something to do; in between it costs nothing. One that nobody has claimed
-    /// is left alone.
+    /// A log that is unused since a clean stop is opened once for this, and again when retention may be
+    /// due. An unclaimed log is left alone.
     ///
     /// - Parameter willDelete: see `LogDirectory.housekeeping`.
     func runHousekeeping(
@@ -98,7 +97,7 @@ extension Log {
             willDelete(self, start)
         }
         let deleted = try applyRetention(now: now, byAge: expiresByAge)
-        // A truncation must not find a segment that was made meanwhile.
+        // Under `restructuring`, so that no segment appears in the middle of a truncation.
         let isFlushDue = try restructure { () throws(LogError) in
             try withContents { (contents, configuration) throws(LogError) in
                 try contents.rollIfAged(now: now, configuration)
@@ -115,7 +114,7 @@ extension Log {
         return (deleted > 0, isFlushDue)
     }
 
-    /// Closes files that nobody used since the last call.
+    /// Closes the files that were not used since the last call.
     func closeIdleFiles() throws(LogError) {
         guard isOpen else { return }
         try withContents { (contents, _) throws(LogError) in try contents.closeIdleFiles() }

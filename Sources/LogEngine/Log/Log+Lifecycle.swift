@@ -1,18 +1,18 @@
 internal import ApusPrimitives
 
-/// What the log's directory asks of it: for its checkpoints, for a clean stop, for a deletion.
+/// What the directory needs from a log to write checkpoints, to stop cleanly and to delete it.
 extension Log {
-    /// What the checkpoints are to say of the log; nil when it is closed.
+    /// The log's values for the checkpoints; nil once it is closed.
     func checkpointValues() -> (
         recoveryPoint: Offset?, start: Offset?, highWatermark: Offset
     )? {
         state.withLock { state in
             if let contents = state.contents {
-                // While it is being emptied, its files are still those of the old records.
+                // While the log is being emptied, its files still hold the old records.
                 let ceiling = contents.recoveryCeiling
                 let hidesStart =
                     ceiling != nil || contents.startOffset > contents.segments[0].baseOffset
-                // Until it is claimed, nobody knows whether others have to replicate it.
+                // Until the log is claimed, it is not known whether it has replicas.
                 let unset =
                     state.isClaimed ? contents.endOffset : state.restoredHighWatermark ?? .zero
                 return (
@@ -24,12 +24,11 @@ extension Log {
             var recoveryPoint = plan.flushedUpTo
             switch state.phase {
             case .unopened: break
-            // At the next start, too, this tells what had been flushed from what a crash may have
-            // torn.
+            // The next start also needs this to tell flushed records from a torn write.
             case .damaged(_, let flushedUpTo): recoveryPoint = flushedUpTo
             case .open, .closed: return nil
             }
-            // What the files say stays.
+            // Keep the values that the checkpoints have.
             return (
                 recoveryPoint, plan.startOffset > .zero ? plan.startOffset : nil,
                 state.highWatermark ?? state.restoredHighWatermark ?? plan.recoveryPoint
@@ -37,37 +36,37 @@ extension Log {
         }
     }
 
-    /// Its files are no longer where they were, or are about to be moved.
-    var isShut: Bool {
+    /// The log is closed, or its directory is being renamed.
+    var isClosed: Bool {
         state.withLock { state in
             if case .closed = state.phase { return true }
             return state.isMoving
         }
     }
 
-    /// Its files may be trusted by who opens them next.
+    /// The next owner may trust its files without recovery.
     package var isSound: Bool {
         state.withLock { state in
             switch state.phase {
             case .open, .closed: true
             case .damaged: false
-            // After a crash recovery opens each log, unless its files cannot be read or written.
+            // After a crash every log is opened, unless its files cannot be read or written.
             case .unopened: plan.isClean
             }
         }
     }
 
-    /// It could not be opened for damage, which was not cut: every call says so.
+    /// Opening has found damage and truncated nothing. Every call throws that error.
     package var isDamaged: Bool {
         state.withLock { state in
             if case .damaged = state.phase { true } else { false }
         }
     }
 
-    /// Its files have been looked at, and it has not been closed.
+    /// The log has been loaded, and not closed since.
     package var isOpen: Bool { state.withLock { $0.contents != nil } }
 
-    /// Nobody has opened the log since a clean stop, and housekeeping had nothing to do for it.
+    /// The log is unused since a clean stop, and no housekeeping is due for it.
     func isQuiet(at now: Timestamp) -> Bool {
         state.withLock { state in
             guard case .unopened = state.phase, let until = state.quietUntil else { return false }
@@ -75,9 +74,10 @@ extension Log {
         }
     }
 
-    /// Forgets what was learnt of a log that is still as a clean stop left it, and closes its
-    /// files: the next call learns it again. A log with many producers stays open, or they would never
-    /// expire: each opening counts them as heard of then.
+    /// Closes a log that has not changed since a clean stop. The next call opens it again.
+    ///
+    /// A log with many producers stays open. Each opening restarts their expiry, so they would never
+    /// expire.
     ///
     /// - Parameter next: returns when housekeeping is due again.
     func closeIfUnchanged(
@@ -85,8 +85,7 @@ extension Log {
     ) throws(LogError) {
         try restructure { () throws(LogError) in
             try state.withLock { (state) throws(LogError) in
-                // A round of cleaning has files of its own there, which the next opening would
-                // remove.
+                // A cleaning round has files in the directory that the next opening would remove.
                 guard let found = state.found, state.contents?.version == found,
                     state.contents?.isOnDisk == true, state.contents?.producers.isSmall == true,
                     !isBeingCleaned
@@ -101,7 +100,7 @@ extension Log {
         }
     }
 
-    /// Refuses appends from now on: the log is about to be closed.
+    /// Rejects appends from now on, because the log is about to be closed.
     package func endAppends() {
         state.withLock { state in
             state.refusesAppends = true
@@ -109,11 +108,11 @@ extension Log {
         }
     }
 
-    /// Somebody waits to close or delete the log: what takes long and can be done again gives up.
+    /// A close or a deletion is waiting. Long work that can be repeated should stop.
     var isEnding: Bool { state.withLock { $0.isEnding } }
 
-    /// Writes what a clean stop leaves behind, of a log that is open. It is on disk after the next
-    /// flush.
+    /// Writes the index entries and the producer snapshot of a clean stop. They are durable after the
+    /// next flush.
     func prepareToClose() throws(LogError) {
         try restructure { () throws(LogError) in
             try withContents { (contents, _) throws(LogError) in
@@ -128,8 +127,8 @@ extension Log {
         }
     }
 
-    /// Refuses further calls and lets the files go; those being sent stay readable. On return
-    /// nobody writes to the log's directory any more.
+    /// Rejects further calls and closes the files. Slices that are being sent stay readable. After this
+    /// returns, nothing writes to the log's directory.
     func shut() {
         restructuring.withLock { _ in epochFile.withLock { _ in close() } }
     }
@@ -142,9 +141,9 @@ extension Log {
         }
     }
 
-    /// Renames the log's directory and closes the log. Where that fails, the log is as it was;
-    /// calls made meanwhile throw `closed`.
-    func moveAway(to target: String) throws(LogError) {
+    /// Renames the log's directory and closes the log. If that fails, the log is unchanged. Calls throw
+    /// `closed` meanwhile.
+    func renameAndClose(to target: String) throws(LogError) {
         state.withLock { $0.isEnding = true }
         try restructure { () throws(LogError) in
             let directory = try state.withLock { (state) throws(LogError) in
@@ -155,7 +154,7 @@ extension Log {
             }
             do throws(LogError) {
                 try epochFile.withLock { (_) throws(LogError) in
-                    // In one step, or not at all.
+                    // A rename is atomic.
                     try context.writing { () throws(FileError) in
                         try context.files.rename(directory, to: target)
                     }

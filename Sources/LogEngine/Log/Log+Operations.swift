@@ -3,26 +3,23 @@ internal import ApusRecordFormat
 internal import Synchronization
 
 extension Log {
-    /// Appends a leader's batches after the last record.
+    /// Appends a leader's batches at the end of the log, in one write: all of them or none.
     ///
-    /// `batches` holds one or more complete batches, already validated, of which the caller is the
-    /// only owner: base offset and leader epoch (and with `message.timestamp.type=LogAppendTime`
-    /// time and checksum) are written into it. All batches are written, in one write, or none.
+    /// `batches` holds whole, validated batches, and the caller must be their only owner. The append
+    /// writes the base offset and the leader epoch into them, and with `LogAppendTime` also the
+    /// timestamp and the checksum.
     ///
-    /// On return a reader sees the records; see the type for when they are on disk. A batch that
-    /// repeats one of its producer's last five is not written again: the result is that of the
-    /// first time.
+    /// Readers see the records when this returns. A duplicate of one of its producer's last five
+    /// batches is not written again, and gets the result of the original.
     ///
     /// - Parameters:
-    ///   - now: the wall clock, for LogAppendTime and for the age of a segment.
+    ///   - now: the wall clock, for `LogAppendTime` and for the age of a segment.
     ///   - expectedEnd: the offset that the first record must get; nil for any.
     ///   - producer: the append throws `transactionUnderWay` while this producer has an open
     ///     transaction here, or while the end is held (`holdEnd`).
-    ///   - flushDuty: for an event loop, which must not wait for a disk, the caller's.
-    /// - Throws: `unexpectedEndOffset`, `recordBatchTooLarge`, `outOfOrderSequence`,
-    ///   `invalidProducerEpoch`, others that refuse the batches; `io` for a full disk, with nothing
-    ///   changed; `offline`. Where `flushMessages` asks for a flush, `io` may also be that one's:
-    ///   the batches are then in the log, and not known to be on disk.
+    ///   - flushDuty: `.caller` for an event loop, which must not wait for a sync.
+    /// - Throws: an error that rejects the batches, such as `outOfOrderSequence`; `io` for a full disk;
+    ///   `offline`. Nothing has changed then, unless the error comes from a flush for `flushMessages`.
     @discardableResult
     package func append(
         _ batches: Bytes, leaderEpoch: LeaderEpoch, now: Timestamp, expectedEnd: Offset? = nil,
@@ -51,16 +48,17 @@ extension Log {
         return result
     }
 
-    /// Appends batches that a leader gave offsets and epochs to, each at or after the log's end.
-    /// They are validated (header and checksum) and may be several. All are written or none, unless
-    /// their offsets are more than 2^31 apart: then those before such a jump may be in the log
-    /// alone.
+    /// Appends batches that a leader has given offsets and epochs. Each must start at or after the log
+    /// end offset. The caller has validated their headers and checksums.
     ///
-    /// A flush is due where `flushMessages` asks for one, and before a segment is left of a log that has
-    /// gaps, as copies of compacted logs have: batches from there on are taken only afterwards. This
-    /// blocks for it, or returns true where the caller sees to it.
+    /// All are written or none. The exception is a jump of more than 2^31 offsets, where the batches
+    /// before the jump may be written alone.
     ///
-    /// - Throws: `unexpectedAppendOffset` for a batch that begins below the log's end.
+    /// A flush is needed if `flushMessages` asks for one. A log with gaps, such as a copy of a
+    /// compacted log, also needs one before it rolls, and the remaining batches are appended only
+    /// afterwards. With `FlushDuty.caller` this returns true instead of flushing.
+    ///
+    /// - Throws: `unexpectedAppendOffset` for a batch that starts below the log end offset.
     @discardableResult
     package func appendAsFollower(
         _ batches: Bytes, now: Timestamp? = nil, flushDuty: FlushDuty = .append
@@ -88,15 +86,18 @@ extension Log {
         return isFlushDue
     }
 
-    /// Finds the bytes from the batch that holds `offset` on: part of one segment file, not copied.
+    /// Returns a region of one segment file, starting with the batch that holds `offset`. Nothing is
+    /// copied.
     ///
-    /// The slice ends before `upTo` (and before the first batch that reaches it), or at `maxBytes`,
-    /// possibly within a batch, but never within the first: where that one does not fit, the slice
-    /// holds it all the same with `minOneBatch`, and without is empty and says that it was cut
-    /// short. It is empty at the log's end too, and where `upTo` is at or below `offset`.
+    /// - The slice ends before the first batch that reaches `upTo`.
+    /// - It has at most `maxBytes`, so it may end inside a batch, but never inside the first.
+    /// - If the first batch is larger, `minOneBatch` returns it anyway. Otherwise the slice is empty
+    ///   and marked as truncated.
+    /// - It is empty at the log end offset, and if `upTo` is not above `offset`.
     ///
-    /// - Parameter withTrust: false leaves `LogSlice.trust` empty, for a reader that checks every batch.
-    /// - Throws: `offsetOutOfRange` for offsets below the start or above the end of the log.
+    /// - Parameter withTrust: false leaves `LogSlice.trust` empty, for a reader that checks every
+    ///   batch.
+    /// - Throws: `offsetOutOfRange` for an offset below the log's start or above its end.
     package func read(
         from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true,
         withTrust: Bool = true
@@ -108,8 +109,8 @@ extension Log {
         }
     }
 
-    /// As `read`, for those who want committed data only: the slice ends before the last stable
-    /// offset too, and the transactions that were aborted come with it.
+    /// Like `read`, for consumers of committed data. The slice ends at the last stable offset, and
+    /// comes with the aborted transactions.
     package func readCommitted(
         from offset: Offset, upTo bound: Offset? = nil, maxBytes: Int, minOneBatch: Bool = true,
         withTrust: Bool = true
@@ -121,8 +122,8 @@ extension Log {
         }
     }
 
-    /// The aborted transactions that reach into the offsets from `first` to below `end`, in the
-    /// order of their markers. Complete as far as `end` is not above the last stable offset.
+    /// The aborted transactions that overlap `first..<end`, in the order of their markers. The list is
+    /// complete if `end` is not above the last stable offset.
     package func abortedTransactions(
         from first: Offset, upTo end: Offset
     ) throws(LogError) -> [AbortedTransaction] {
@@ -145,9 +146,10 @@ extension Log {
 
     // MARK: By time
 
-    /// The first record at or after `timestamp`, in the order of offsets. Opens one batch, or a
-    /// second where the log's start divides the first; where headers are wrong (`RecordTimes`) a
-    /// few more, and then it believes them.
+    /// The record with the lowest offset whose timestamp is at least `timestamp`.
+    ///
+    /// It decodes one batch, or two if the log starts inside the first. If headers have wrong
+    /// timestamps (`RecordTimes`), it decodes a few more and then trusts the headers.
     package func offset(forTimestamp timestamp: Timestamp) throws(LogError) -> TimestampedOffset? {
         var from = Offset.zero
         var opened = 0
@@ -166,12 +168,12 @@ extension Log {
                 $0.timestamp >= timestamp && $0.offset >= start
             }
             if let found { return found }
-            // The record that the batch was found for lies below the log's start, or is none.
+            // The matching record is below the log start offset, or the header was wrong.
             from = batch.header.nextOffset
         }
     }
 
-    /// The first of the records with the greatest timestamp (KIP-734). Opens one batch.
+    /// The first of the records with the greatest timestamp (KIP-734). It decodes one batch.
     package func maxTimestamp() throws(LogError) -> TimestampedOffset? {
         let (batch, limit) = try withContents { (contents, configuration) throws(LogError) in
             (try contents.locateMaxTimestamp(), configuration.decompressionLimit)
@@ -203,16 +205,16 @@ extension Log {
 
     // MARK: Epochs
 
-    /// Takes note that a leader epoch begins at the log's end, before its leader has written
-    /// anything: from then on `endOffset(forEpoch:)` answers for the epochs before it (KIP-101).
+    /// Starts a leader epoch at the log end offset, before its leader has written anything. From then
+    /// on, `endOffset(forEpoch:)` knows the end of the earlier epochs (KIP-101).
     package func beginEpoch(_ epoch: LeaderEpoch) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in
             contents.epochs.assign(epoch, from: contents.endOffset)
         }
     }
 
-    /// Where `epoch`, or the last leader epoch before it, ended (OffsetForLeaderEpoch); nil
-    /// for an epoch later than all the log knows.
+    /// Where `epoch`, or the last leader epoch before it, ended (OffsetForLeaderEpoch). nil if `epoch`
+    /// is newer than every epoch of the log.
     package func endOffset(forEpoch epoch: LeaderEpoch) throws(LogError) -> EpochEnd? {
         try withContents { (contents, _) throws(LogError) in
             contents.epochs.end(of: epoch, logEnd: contents.endOffset)

@@ -1,7 +1,7 @@
 package import ApusPrimitives
 
 extension Log {
-    /// nil where nobody has used the log since a clean stop: it is not opened for this.
+    /// nil for a log that is unused since a clean stop. This does not open it.
     package var producerSummary: ProducerSummary? {
         state.withLock { $0.contents?.producerSummary }
     }
@@ -13,7 +13,7 @@ extension Log {
         }
     }
 
-    /// nil where nothing is remembered of the producer.
+    /// nil if the log does not know the producer.
     package func producer(_ id: ProducerID) throws(LogError) -> KnownProducer? {
         try withContents { (contents, _) throws(LogError) in
             contents.producers.entries[id].map {

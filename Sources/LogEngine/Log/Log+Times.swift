@@ -2,14 +2,14 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension Log {
-    /// Reads the records of segments whose age is in doubt: by their batches' headers they hold
-    /// nothing as late as `limit`, but their files have changed since. That is so where old records
-    /// were written lately, and where headers are wrong.
+    /// Reads the records of segments whose headers are all older than `limit`, but whose files are
+    /// newer. Either old records were written recently, or the headers are wrong.
     ///
-    /// Goes from the segment that holds `offset` to the first that is young. Blocks for as long as
-    /// reading takes; appends and reads go on. For who is within `restructure`.
+    /// It starts at the segment that holds `offset`, and stops at the first one that is new enough. It
+    /// blocks while it reads, but appends and reads go on.
     ///
-    /// - Throws: `closed` when somebody waits to close or delete the log.
+    /// - Precondition: `restructuring` is held.
+    /// - Throws: `closed` if a close or a deletion is waiting.
     func checkTimes(olderThan limit: Timestamp, from offset: Offset) throws(LogError) {
         while true {
             let (doubtful, decompressionLimit) = try withContents {
@@ -29,7 +29,7 @@ extension Log {
         }
     }
 
-    /// nil when somebody waits to close or delete the log.
+    /// Returns nil if a close or a deletion is waiting.
     private func readTimes(
         of segment: DoubtfulSegment, decompressionLimit: Int
     ) -> Segment.RecordTimes? {

@@ -56,7 +56,7 @@ extension Log {
         let files = context.world.files
         var size = 0
         try forEachSegment(in: offsets) { _, region in size += region.count }
-        // Each attempt would fill the disk again otherwise.
+        // Check first, or each attempt would fill the disk again.
         let free = try context.reading { () throws(FileError) in
             try files.capacity(context.path).free
         }

@@ -1,21 +1,21 @@
 package import ApusPrimitives
 
-/// Cutting a log at either end. What a truncation does to the disk it does outside the lock that
-/// reads take; appends wait until it is through.
+/// Truncation at both ends. Its disk work runs outside the lock that reads take. Appends wait until it
+/// has finished.
 extension Log {
-    /// Makes `offset` the first that can be read (DeleteRecords). Segments wholly below go with the
-    /// next housekeeping; the offset is durable with the next checkpoints.
+    /// Moves the log start offset up (DeleteRecords). The next housekeeping deletes the segments below
+    /// it, and the next checkpoint makes it durable.
     package func advanceLogStart(to offset: Offset) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in
             try contents.advanceStart(to: offset)
         }
     }
 
-    /// Cuts off everything from `offset` on; a batch that spans it goes too. On return the cut is
-    /// on disk, and so is where the log ends. Blocks.
+    /// Removes everything from `offset` on, including a batch that spans it. The truncation and the new
+    /// log end offset are on disk when this returns. Blocks.
     ///
-    /// At the log's end no record goes, but leader epochs that began there do: this node led in them and
-    /// wrote nothing, and the present leader knows nothing of them.
+    /// At the log end offset it removes only the leader epochs that start there. This node led in them
+    /// and wrote nothing, so the current leader does not know them.
     package func truncate(to offset: Offset) throws(LogError) {
         let now = context.world.clock.wall()
         try restructure { () throws(LogError) in
@@ -26,7 +26,7 @@ extension Log {
             }
             let target = max(offset, .zero)
             let cut = try withContents { (contents, _) throws(LogError) in
-                try contents.cut(at: target)
+                try contents.truncationPoint(at: target)
             }
             guard let cut else { return try restart(at: target, now: now) }
             try lowerCheckpoints(flushedUpTo: cut.lastBatchEnd, end: cut.end) {
@@ -34,24 +34,24 @@ extension Log {
                 let rest = try withContents { (contents, configuration) throws(LogError) in
                     try contents.truncate(at: cut, now: now, configuration)
                 }
-                try rest.carryOut(context)
+                try rest.execute(context)
                 try writeEpochsIfRoom()
             }
-            // Not before the cut: records that had been deleted would come back. Not left out: a
-            // log that ends below its start would be emptied after a crash.
+            // Lowering this earlier would bring deleted records back. Not lowering it would empty the
+            // log after a crash, because it would end below its start.
             try checkpoints.logStart.lower(topicPartition, to: cut.end, context)
         }
     }
 
-    /// Empties the log, which goes on at `offset`: for a follower whose leader starts after it.
-    /// Blocks.
+    /// Empties the log and continues at `offset`. A follower does this if its leader's log starts after
+    /// its own end. Blocks.
     package func truncateFully(startingAt offset: Offset) throws(LogError) {
         let now = context.world.clock.wall()
         try restructure { () throws(LogError) in try restart(at: offset, now: now) }
     }
 
     private func restart(at offset: Offset, now: Timestamp) throws(LogError) {
-        // Whatever a crash leaves of the old records, the log goes on here.
+        // First, so that the log continues here whatever a crash leaves of the old records.
         try checkpoints.logStart.set(topicPartition, context) { () throws(LogError) in offset }
         try lowerCheckpoints(flushedUpTo: .zero, end: .zero) { () throws(LogError) in
             let old = try withContents { (contents, configuration) throws(LogError) in
@@ -64,9 +64,9 @@ extension Log {
         }
     }
 
-    /// Lowers what is known to be on disk, to be clean and to be replicated, in memory and in the
-    /// checkpoints, and keeps flushes from raising it until `cut` is through: a crash meanwhile
-    /// must not find the cut part called flushed.
+    /// Lowers the recovery point, the cleaner offset and the high watermark, in memory and in the
+    /// checkpoints, and then truncates. No flush can raise the recovery point meanwhile, because after
+    /// a crash the removed part must not count as flushed.
     private func lowerCheckpoints(
         flushedUpTo point: Offset, end: Offset, before cut: () throws(LogError) -> Void
     ) throws(LogError) {
@@ -75,22 +75,22 @@ extension Log {
             contents.recoveryPoint = min(contents.recoveryPoint, point)
             if let mark = contents.highWatermark { contents.highWatermark = min(mark, end) }
         }
-        // Also when a checkpoint is refused for want of room.
+        // This also runs if a full disk rejects a checkpoint.
         defer {
             state.withLock { state in
                 state.contents?.recoveryCeiling = nil
-                state.contents?.isBeingCut = false
+                state.contents?.isBeingTruncated = false
             }
         }
         try checkpoints.recoveryPoint.lower(topicPartition, to: point, context)
         try checkpoints.cleaner.lower(topicPartition, to: end, context)
-        // What takes the place of the cut records is not replicated because they were.
+        // The records that replace the truncated ones are not replicated yet.
         try checkpoints.highWatermark.lower(topicPartition, to: end, context)
         try cut()
     }
 
-    /// As `writeEpochs`, after a cut that stands whether the disk has room or not: what the file
-    /// says too much is dropped when the log is opened, and the next flush needs it written.
+    /// Like `writeEpochs`, but a full disk does not fail the truncation. Opening drops the stale
+    /// entries, and the next flush writes the file.
     private func writeEpochsIfRoom() throws(LogError) {
         do throws(LogError) {
             try writeEpochs()

@@ -20,7 +20,8 @@ extension Log {
         }
     }
 
-    /// Has the slice that `read` gives for these arguments checked before it is sent again.
+    /// Stops trusting the slice that `read` returns for these arguments, so that it is checked before
+    /// it is sent again.
     package func distrust(from offset: Offset, byteCount: Int) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in
             guard let found = try contents.bytes(from: offset, byteCount) else { return }

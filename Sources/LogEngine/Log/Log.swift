@@ -2,29 +2,26 @@ package import ApusPrimitives
 internal import ApusRecordFormat
 internal import Synchronization
 
-/// One partition's log. Every method may be called from any thread; a short lock inside orders
-/// them.
+/// One partition's log. Every method may be called from any thread.
 ///
-/// Durability: a record is on disk after a `commit` up to its offset, or a `flush`, that began
-/// after its append has returned, or as soon as the append returns where `flushMessages` is 1.
-/// Otherwise the operating system writes it when it likes: it outlives the process, not the
-/// machine.
+/// Durability: a record is on disk once a later `commit` or `flush` has returned, or when its append
+/// returns if `flushMessages` is 1. Until then it survives the death of the process, but not that of
+/// the machine.
 ///
-/// A log of a cleanly stopped directory opens its files at the first call that needs them, so that
-/// call may fail with `corrupt` or `io`. After a failed write or sync everything throws `offline`.
+/// After a clean stop, a log opens its files at the first call that needs them. That call may throw
+/// `corrupt` or `io`. After a failed write or sync, every call throws `offline`.
 ///
-/// Locks, in the order in which they are taken:
-/// 1. `restructuring`, by whoever renames, removes or cuts files: truncation, retention, the end of
-///    a cleaning, deletion, closing. A disk may be awaited under it.
-/// 2. `epochFile`, by whoever writes `leader-epoch-checkpoint`. A disk may be awaited under it.
-/// 3. `state`, which appends and reads take. No sync, rename or removal happens under it, except
-///    for repairs while the log is opened.
+/// Locks, in order:
+/// 1. `restructuring` is held to rename, remove or truncate files. Its holder may wait for the disk.
+/// 2. `epochFile` is held to write `leader-epoch-checkpoint`. Its holder may wait for the disk.
+/// 3. `state` is held by appends and reads. Nothing is synced, renamed or removed under it, except
+///    while the log is opened, and after a failed write of several batches.
 package final class Log: Sendable {
     package let topicPartition: TopicPartition
     package let context: DirectoryContext
     let checkpoints: DirectoryCheckpoints
     let commits: GroupCommit
-    /// What cleaning does with the log, has its own lock: nobody waits there for a disk.
+    /// The state of compaction. Its lock is never held during disk work.
     let cleaning = Guarded(CleaningRecord())
     /// What the checkpoints said when the directory was opened.
     let plan: OpeningPlan
@@ -32,36 +29,37 @@ package final class Log: Sendable {
     let epochFile = Guarded(StagedEpochs(), rank: .epochFile)
     /// See `holdEnd`.
     let isEndHeld = Atomic(false)
-    /// The topic's id. Not in `state`: who asks for it does not wait until the log is open.
+    /// The topic's id. It is outside `state`, so that reading it does not wait while the log is opened.
     private let identity: Guarded<TopicID>
     let state: Guarded<State>
 
     struct State: Sendable {
         var phase: Phase
-        /// Set while the phase is `open`. Beside it, so that it is changed in place.
+        /// Set while the phase is `open`. It is not a payload of the phase, so that it can be changed
+        /// in place.
         var contents: LogContents?
         var configuration: LogConfiguration
-        /// Somebody has said what the topic's settings are.
+        /// The topic's settings have been set.
         var isClaimed: Bool
-        /// For when the log is opened; from then on the contents have it.
+        /// The high watermark while the log is not open.
         var highWatermarkBefore: Offset?
-        /// The same for the newest leader epoch: no file has one without records.
+        /// The newest leader epoch while the log is not open. The file omits an epoch without records.
         var epochBefore: LeaderEpochs.Entry?
         var restoredHighWatermark: Offset?
         var directory: String
-        /// What the log was like when it was opened after a clean stop.
+        /// The contents' version when they were opened after a clean stop.
         var found: LogContents.Version?
-        /// Until then housekeeping has nothing to do, as long as nobody opens the log.
+        /// No housekeeping is due before this time, unless the log is opened.
         var quietUntil: Timestamp?
         /// The directory is being closed.
         var refusesAppends = false
-        /// Why the log could not be opened, where that has been logged.
+        /// The last reason that was logged for a failure to open the log.
         var openingFailure: FileError?
-        /// Somebody waits to close or delete the log.
+        /// A close or a deletion is waiting.
         var isEnding = false
-        /// The log's directory is being renamed: its files cannot be found by their paths.
+        /// The log's directory is being renamed, so its paths are not valid.
         var isMoving = false
-        /// The log was found to end here, below what its checkpoints say. Appends lower them first.
+        /// The log end offset, if opening found it below the checkpoints. The first append lowers them.
         var shortenedEnd: Offset?
 
         var highWatermark: Offset? {
@@ -77,10 +75,10 @@ package final class Log: Sendable {
     }
 
     enum Phase: Sendable {
-        /// Nothing is known yet beyond the checkpoints.
+        /// Only the checkpoints have been read.
         case unopened
         case open
-        /// `flushedUpTo` is what the recovery point's checkpoint is to say of the log.
+        /// `flushedUpTo` is the log's value for the recovery point's checkpoint.
         case damaged(LogError, flushedUpTo: Offset?)
         case closed
     }
@@ -104,10 +102,10 @@ package final class Log: Sendable {
 
     // MARK: The locks
 
-    /// Runs `body` under the lock with the log open.
+    /// Opens the log if needed, and runs `body` under its lock.
     ///
-    /// - Parameter appending: what it adds could no longer be flushed once the directory is being
-    ///   closed, so it is refused then. It waits for a truncation that is under way.
+    /// - Parameter appending: waits for a truncation that is under way. It throws once the directory is
+    ///   being closed, because the new records could not be flushed any more.
     func withContents<Result: Sendable>(
         appending: Bool = false,
         _ body: (inout LogContents, LogConfiguration) throws(LogError) -> Result
@@ -120,14 +118,15 @@ package final class Log: Sendable {
                 guard state.contents != nil, !(appending && state.refusesAppends) else {
                     throw .closed(topicPartition)
                 }
-                if appending, state.contents?.isBeingCut == true || state.shortenedEnd != nil {
+                if appending, state.contents?.isBeingTruncated == true || state.shortenedEnd != nil
+                {
                     return nil
                 }
-                // In place: taking the contents out would copy them.
+                // In place, because taking the contents out would copy them.
                 return try body(&state.contents!, state.configuration)
             }
             if let result { return result }
-            // Whoever truncates the log holds this until the cut is on disk.
+            // A truncation holds this lock until it is on disk.
             restructuring.withLock { _ in }
             try lowerCheckpointsToShortenedEnd()
         }
@@ -143,7 +142,7 @@ package final class Log: Sendable {
         state.withLock { $0.shortenedEnd = nil }
     }
 
-    /// Runs `body` while nobody else renames, removes or cuts the log's files. Blocks.
+    /// Runs `body` while no other thread renames, removes or truncates the log's files. Blocks.
     func restructure<Result: Sendable>(
         _ body: () throws(LogError) -> Result
     ) throws(LogError) -> Result {
@@ -195,9 +194,9 @@ package final class Log: Sendable {
         }
     }
 
-    /// Says why the log cannot be opened: once, however many calls meet the same reason.
+    /// Logs why the log cannot be opened, once for each reason.
     private func logFailure(_ error: LogError, _ state: inout State) {
-        // A full disk, and a directory that goes offline, are told by the directory.
+        // The directory itself logs a full disk, and that it goes offline.
         guard case .io(let cause) = error, !cause.isNoSpace, cause != state.openingFailure else {
             return
         }
@@ -207,7 +206,7 @@ package final class Log: Sendable {
             "log \(topicPartition) cannot be opened: \(error); calls are refused until it can be")
     }
 
-    /// Opens the log now, and after a crash recovers it. Returns what that found.
+    /// Opens the log now, recovers it after a crash, and returns the findings.
     ///
     /// The parameters are those of `LogLoader.load`.
     func load(
@@ -218,12 +217,12 @@ package final class Log: Sendable {
                 state.contents == nil ? try open(&state, isSynced: isSynced, scanned: scanned) : []
             return (findings, state.contents?.endOffset)
         }
-        // What was cut off takes what cleaning had done there with it.
+        // If recovery has truncated the log, the cleaner offset must not stay above its end.
         if let end { try checkpoints.cleaner.lower(topicPartition, to: end, context) }
         return findings
     }
 
-    /// Bytes of the segments that recovery will check. A guess, for nothing but progress.
+    /// An estimate of the bytes that recovery will check, for progress reports.
     func bytesToRecover() -> Int {
         let directory = state.withLock { $0.directory }
         return LogLoader.bytesToRecover(in: directory, from: plan.recoveryPoint, context.files)
@@ -231,14 +230,14 @@ package final class Log: Sendable {
 
     // MARK: Whose it is
 
-    /// The topic's id as `partition.metadata` has it. Zero where that file is missing or damaged:
-    /// `LogDirectory.adoptLog` gives such a log to its topic.
+    /// The topic's id from `partition.metadata`. It is zero if that file is missing or damaged, until
+    /// `LogDirectory.adoptLog` restores it.
     package var topicID: TopicID { identity.withLock { $0 } }
 
-    /// Takes note that `partition.metadata` names a topic now.
+    /// Call this after `partition.metadata` has been rewritten.
     func noteTopicID(_ id: TopicID) { identity.withLock { $0 = id } }
 
-    /// The topic's settings; a change holds from the next call on. Setting them claims the log.
+    /// The topic's settings. A change applies from the next call on. Setting them claims the log.
     package var configuration: LogConfiguration {
         get { state.withLock { $0.configuration } }
         set {
@@ -250,10 +249,10 @@ package final class Log: Sendable {
         }
     }
 
-    /// Whether somebody has given the log its topic's settings: who made it, who opened the
-    /// directory, or who set `configuration` since.
+    /// Whether the log has been given its topic's settings: at its creation, when the directory was
+    /// opened, or through `configuration`.
     ///
-    /// Nobody knows how long the records of any other log are to be kept. So retention, cleaning
-    /// and rolling by age leave it alone.
+    /// Without them it is unknown how long to keep the records. So retention, cleaning and rolling by
+    /// age skip an unclaimed log.
     package var isClaimed: Bool { state.withLock { $0.isClaimed } }
 }

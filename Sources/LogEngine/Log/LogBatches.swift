@@ -1,8 +1,8 @@
 package import ApusPrimitives
 package import ApusRecordFormat
 
-/// The batches of a log, one after another, read in pieces of a bounded size. Blocks on the disk:
-/// for a background thread.
+/// Reads the batches of a log in order, in chunks of bounded size. It blocks, so use it on a background
+/// thread.
 package struct LogBatches {
     private let log: Log
     private let end: Offset
@@ -29,7 +29,7 @@ package struct LogBatches {
         (next, end) = (range.lowerBound, range.upperBound)
     }
 
-    /// The next batch, its checksum proven; nil after the last.
+    /// The next batch, with its checksum verified; nil after the last.
     package mutating func nextBatch() throws(LogReadError) -> RecordBatch? {
         while next < end {
             if let batch = try batchOfPiece() { return batch }
@@ -68,7 +68,7 @@ package struct LogBatches {
     }
 }
 
-/// Why a log that should be readable to its end is not.
+/// Why a log cannot be read to its end.
 package enum LogReadError: Error, Sendable, CustomStringConvertible {
     case log(LogError)
     case batch(BatchError, file: String, at: Offset)

@@ -11,10 +11,10 @@ package struct ProducerDescription: Sendable, Equatable {
     package let transactionStart: Offset
 }
 
-/// What a log says of one producer.
+/// What a log knows about one producer.
 package struct KnownProducer: Sendable, Equatable {
     package let epoch: ProducerEpoch
-    /// A transaction of it has records here and no marker yet.
+    /// It has an open transaction in this log.
     package let isInTransaction: Bool
 
     package init(epoch: ProducerEpoch, isInTransaction: Bool) {

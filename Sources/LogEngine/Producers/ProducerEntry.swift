@@ -3,7 +3,7 @@ internal import ApusRecordFormat
 
 /// What a log remembers of one idempotent producer (KIP-98).
 package struct ProducerEntry: Sendable, Equatable {
-    /// One batch of the last five, enough to know it again.
+    /// What is needed to recognise a duplicate of one of the last five batches.
     struct Batch: Sendable, Equatable {
         let lastSequence: Int32
         let lastOffset: Offset
@@ -27,16 +27,16 @@ package struct ProducerEntry: Sendable, Equatable {
 
     package var epoch: ProducerEpoch = .none
     package var coordinatorEpoch: Int32 = -1
-    /// Of its newest batch, which is its client's clock.
+    /// The timestamp of its newest batch, by the client's clock.
     package var lastTimestamp: Timestamp = .none
-    /// When this process last heard of it, by its own clock: expiry goes by that. A client that
-    /// writes old timestamps is at work all the same, and its last batch may come again.
-    var lastHeard: Timestamp = .none
+    /// When this process last saw a batch from it. Expiry uses this time, because an active client may
+    /// write old timestamps and still retry its last batch.
+    var lastSeen: Timestamp = .none
     /// The first offset of the open transaction.
     package var transactionStart: Offset?
     /// Oldest first, at most five.
     var batches: [Batch] = []
-    /// `batches` starts with the one that a snapshot held, or with earlier ones, and the log may have more before them.
+    /// The entry comes from a snapshot, so the log may hold earlier batches that `batches` lacks.
     var isFromSnapshot = false
 
     package var lastSequence: Int32 { batches.last?.lastSequence ?? -1 }
@@ -44,23 +44,22 @@ package struct ProducerEntry: Sendable, Equatable {
 
     /// Orders producers by when they wrote last.
     struct Recency: Comparable {
-        let heard: Timestamp
-        /// Decides between those that recovery has found: they were all heard of at the same time.
+        let seen: Timestamp
+        /// Breaks ties between producers that were all loaded at the same time.
         let offset: Offset
 
         static func < (left: Self, right: Self) -> Bool {
-            (left.heard, left.offset) < (right.heard, right.offset)
+            (left.seen, left.offset) < (right.seen, right.offset)
         }
     }
 
-    var recency: Recency { Recency(heard: lastHeard, offset: batches.last?.lastOffset ?? .none) }
+    var recency: Recency { Recency(seen: lastSeen, offset: batches.last?.lastOffset ?? .none) }
 
-    /// Whether a producer's data may be appended now.
+    /// Checks the epoch and the sequence number of a data batch.
     ///
-    /// A producer that the log does not remember may go on with any sequence number: its state may
-    /// have expired, or gone with deleted records. What a coordinator writes in a producer's name
-    /// (offsets within a transaction) has none.
-    func judge(_ header: RecordBatchHeader) -> Verdict {
+    /// An unknown producer may start at any sequence number, because its state may have expired or been
+    /// deleted. Offsets that a coordinator writes within a transaction have no sequence number.
+    func validate(_ header: RecordBatchHeader) -> Verdict {
         let id = header.producerID
         if header.producerEpoch == epoch, header.baseSequence >= 0 {
             let last = header.lastSequence
@@ -88,9 +87,9 @@ package struct ProducerEntry: Sendable, Equatable {
             .outOfOrderSequence(id, expected: expected, found: header.baseSequence))
     }
 
-    /// Whether the marker that ends the producer's transaction may be appended now. Its epoch may
-    /// be the next one already, which fences what the producer sent before (KIP-890).
-    func judge(_ marker: TransactionMarker, _ header: RecordBatchHeader) -> Verdict {
+    /// Checks a marker that ends the producer's transaction. It may carry the next epoch, which fences
+    /// the producer's earlier requests (KIP-890).
+    func validate(_ marker: TransactionMarker, _ header: RecordBatchHeader) -> Verdict {
         let id = header.producerID
         if header.producerEpoch < epoch {
             return .refuse(
@@ -104,14 +103,14 @@ package struct ProducerEntry: Sendable, Equatable {
         return .accept
     }
 
-    /// Takes note of a data batch that is in the log. Returns true when it begins a transaction.
+    /// Applies a data batch that is in the log. Returns true if it starts a transaction.
     mutating func note(_ header: RecordBatchHeader, now: Timestamp) -> Bool {
-        lastHeard = now
+        lastSeen = now
         adopt(header.producerEpoch)
         lastTimestamp = header.maxTimestamp
         if header.baseSequence >= 0 { remember(header) }
-        // Compaction leaves an empty batch for its sequence number's sake; its transaction was
-        // decided, and the marker may be gone.
+        // Compaction keeps an empty batch for its sequence number. Its transaction has ended, and the
+        // marker may be gone.
         guard header.attributes.isTransactional, transactionStart == nil, header.recordCount > 0
         else { return false }
         transactionStart = header.baseOffset
@@ -129,24 +128,23 @@ package struct ProducerEntry: Sendable, Equatable {
         guard isFromSnapshot, batches.count < Self.remembered, let oldest = batches.first else {
             return false
         }
-        // Sequence numbers wrap around, so half of them count as behind.
+        // Sequence numbers wrap around, so half of them count as earlier.
         let behind = (oldest.firstSequence &- sequence) & .max
         return behind > 0 && behind <= .max / 2
     }
 
-    /// Takes note of the producer's batch that precedes `batches` in the log.
+    /// Adds the producer's batch that comes just before `batches` in the log.
     mutating func noteEarlier(_ header: RecordBatchHeader) {
         if header.producerEpoch != epoch { isFromSnapshot = false }
         if isFromSnapshot, batches.count < Self.remembered { batches.insert(Batch(header), at: 0) }
     }
 
-    /// Takes note of the batch that ends the producer's transaction; `marker` is nil where
-    /// compaction has emptied it. Returns the first offset of the transaction, unless there was
-    /// nothing in it.
+    /// Applies a batch that ends the producer's transaction. `marker` is nil if compaction has emptied
+    /// it. Returns the transaction's first offset; nil if it had no records here.
     mutating func noteEnd(
         _ header: RecordBatchHeader, _ marker: TransactionMarker?, now: Timestamp
     ) -> Offset? {
-        lastHeard = now
+        lastSeen = now
         adopt(header.producerEpoch)
         if let marker { coordinatorEpoch = marker.coordinatorEpoch }
         lastTimestamp = header.maxTimestamp

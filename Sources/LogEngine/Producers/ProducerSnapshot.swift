@@ -10,7 +10,7 @@ package enum ProducerSnapshot {
     private static let checksumPosition = 2
     private static let contentPosition = 6
     private static let entrySize = 46
-    /// Files above this are not read: 1.4 million producers.
+    /// Larger files are not read. It is enough for 1.4 million producers.
     package static let sizeLimit = 64 << 20
 
     static func encode(_ producers: [(ProducerID, ProducerEntry)]) -> Bytes {

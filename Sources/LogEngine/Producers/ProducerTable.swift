@@ -2,18 +2,20 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Synchronization
 
-/// The idempotent producers that a log remembers, as of the log's end.
+/// The idempotent producers of a log, as of its end.
 ///
-/// Bound: `limit` producers. Beyond it the sixteenth part that has been silent longest is
-/// forgotten, those with an open transaction excepted; such a producer may go on, but a repetition
-/// from before is no longer recognised. The same happens earlier while `memory` is used up, which the
-/// tables of a directory share for all but their first few producers.
+/// Bound: `limit` producers. Beyond it, the least recently active sixteenth is forgotten, except those
+/// with an open transaction. A forgotten producer may go on, but duplicates of its earlier batches are
+/// not recognised.
+///
+/// The same happens sooner if `memory` is used up. All tables of a directory share it, for all but
+/// their first few producers.
 struct ProducerTable: Sendable {
     private(set) var entries: [ProducerID: ProducerEntry] = [:]
     private(set) var transactions = TransactionTable()
     /// Where the newest snapshot was taken.
     var snapshotOffset: Offset = .none
-    /// Since then producers were forgotten for want of room, or have expired in a table that is not small.
+    /// Since that snapshot, producers were evicted, or have expired in a table that is not small.
     var hasShrunk = false
     var limit: Int
 
@@ -21,11 +23,11 @@ struct ProducerTable: Sendable {
     /// nil while the table has always been small.
     private var share: Share?
 
-    /// So many producers need no share of `memory`.
+    /// This many producers need no share of `memory`.
     private static let fewCount = 64
     private static let entryBytes = 320
 
-    /// What a table takes of `memory`, for as long as it lives.
+    /// A table's share of `memory`. It is returned when the table is freed.
     private final class Share: Sendable {
         private let memory: MemoryAllowance
         private let bytes = Atomic(0)
@@ -47,12 +49,13 @@ struct ProducerTable: Sendable {
         transactions = TransactionTable()
     }
 
-    /// Puts back what a snapshot says. All count as heard of `now`: nobody knows when it was.
+    /// Loads a snapshot. It does not say when its producers were last active, so all count as active
+    /// `now`.
     mutating func restore(_ producers: [(ProducerID, ProducerEntry)], now: Timestamp) {
-        // Where there is no room for all, the most recent ones stay.
+        // If there is no room for all, the most recent ones stay.
         for (id, var entry) in producers.sorted(by: { $0.1.recency < $1.1.recency }) {
             makeRoom(for: id)
-            entry.lastHeard = now
+            entry.lastSeen = now
             entry.isFromSnapshot = true
             entries[id] = entry
             if let start = entry.transactionStart { transactions.begin(id, at: start) }
@@ -68,7 +71,8 @@ struct ProducerTable: Sendable {
     /// There are few producers, here and in the newest snapshot.
     var isSmall: Bool { entries.count <= Self.fewCount && !hasShrunk }
 
-    /// Another producer may open a transaction: those that have one are never forgotten.
+    /// Whether another producer may open a transaction. Such producers are never evicted, so their
+    /// number is limited.
     var hasRoomForTransaction: Bool { transactions.openCount < limit }
 
     /// Where the producer's open transaction begins; nil without one. Costs nothing where no
@@ -77,7 +81,7 @@ struct ProducerTable: Sendable {
         transactions.openCount == 0 ? nil : entries[id]?.transactionStart
     }
 
-    /// Takes note of a data batch with a producer id that is in the log.
+    /// Applies a data batch with a producer id that is in the log.
     mutating func note(_ header: RecordBatchHeader, now: Timestamp) {
         let id = header.producerID
         makeRoom(for: id)
@@ -86,12 +90,12 @@ struct ProducerTable: Sendable {
         }
     }
 
-    /// Takes note of a control batch with a producer id that is in the log. Returns the transaction
-    /// that it aborts, if there was anything in it.
+    /// Applies a control batch with a producer id that is in the log. Returns the transaction that it
+    /// aborts, if that has records here.
     ///
     /// - Parameters:
-    ///   - marker: what the batch says; nil where compaction has emptied it.
-    ///   - highWatermark: nil where every record counts as replicated.
+    ///   - marker: nil if compaction has emptied the batch.
+    ///   - highWatermark: nil if every record counts as replicated.
     mutating func noteEnd(
         _ header: RecordBatchHeader, _ marker: TransactionMarker?, highWatermark: Offset?,
         now: Timestamp
@@ -119,7 +123,7 @@ struct ProducerTable: Sendable {
         let (oldest, overflow) = now.rawValue.subtractingReportingOverflow(expiration)
         if overflow { return }
         let isExpired = { (entry: ProducerEntry) in
-            entry.transactionStart == nil && entry.lastHeard.rawValue <= oldest
+            entry.transactionStart == nil && entry.lastSeen.rawValue <= oldest
         }
         if entries.contains(where: { isExpired($0.value) }) {
             if entries.count > Self.fewCount { hasShrunk = true }
@@ -139,7 +143,7 @@ struct ProducerTable: Sendable {
         defer { account() }
         let canSpare = entries.count - transactions.openCount > Self.fewCount
         guard entries.count >= limit || canSpare && memory.isUsedUp else { return }
-        // Ordered by the id too: what is forgotten must not hang on the order of a dictionary.
+        // Sort by id too, so that the choice does not depend on the dictionary's order.
         let silent = entries.filter { $0.value.transactionStart == nil }
             .sorted { ($0.value.recency, $0.key) < ($1.value.recency, $1.key) }
         for (id, _) in silent.prefix(entries.count / 16) { entries[id] = nil }

@@ -1,16 +1,16 @@
 internal import ApusPrimitives
 
-/// The transactions of a log that consumers of committed data have to wait for, oldest first.
+/// The transactions that hold back the last stable offset, oldest first.
 ///
-/// A transaction is *open* from its first record on, then *decided* when its marker is appended,
-/// and forgotten when the high watermark has passed the marker: until then a new leader might not
-/// have it.
+/// A transaction is *open* from its first record on, and *decided* once its marker is appended. It is
+/// dropped when the high watermark passes the marker, because until then a new leader might lack the
+/// marker.
 ///
-/// Invariants: `open` ascends by first offset; `decided` ascends in both columns. A decided
-/// transaction that began after one decided later is left out: it is never the oldest again.
+/// Invariants: `open` ascends by first offset, and `decided` ascends in both columns. A decided
+/// transaction that lies within a later one is left out, because it can never be the oldest.
 ///
-/// Bounds: a leader refuses to open more than the producer table may hold; `decided` grows with
-/// what is appended above the high watermark, an entry for 78 bytes of log at most.
+/// Bounds: a leader opens no more transactions than the producer table can hold. `decided` has at most
+/// one entry for each 78 bytes above the high watermark.
 struct TransactionTable: Sendable {
     private struct Open: Sendable {
         let producer: ProducerID
@@ -39,16 +39,16 @@ struct TransactionTable: Sendable {
 
     mutating func begin(_ producer: ProducerID, at firstOffset: Offset) {
         let entry = Open(producer: producer, firstOffset: firstOffset)
-        // Nearly always at the end: only a snapshot gives them in another order.
+        // This is nearly always the end. Only a snapshot lists them in another order.
         let place = index(of: firstOffset)
         open.insert(entry, at: place)
     }
 
-    /// Takes note of the marker that decides the transaction which began at `firstOffset`. Returns
-    /// the last stable offset as the index keeps it: that of the oldest other open transaction, or
-    /// the one after the marker.
+    /// Applies the marker of the transaction that started at `firstOffset`. Returns the last stable
+    /// offset for the transaction index: the start of the oldest other open transaction, or the offset
+    /// after the marker.
     ///
-    /// - Parameter highWatermark: nil where every record counts as replicated.
+    /// - Parameter highWatermark: nil if every record counts as replicated.
     mutating func end(
         _ producer: ProducerID, begunAt firstOffset: Offset, marker: Offset,
         highWatermark: Offset?
@@ -72,7 +72,7 @@ struct TransactionTable: Sendable {
         if kept > 0 { decided.removeFirst(kept) }
     }
 
-    /// The place of the first open transaction that begins at or after `offset`.
+    /// The index of the first open transaction that starts at or after `offset`.
     private func index(of offset: Offset) -> Int {
         if let last = open.last, last.firstOffset < offset { return open.count }
         var (low, high) = (0, open.count)

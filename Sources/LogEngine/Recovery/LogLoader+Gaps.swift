@@ -1,29 +1,29 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Offsets that are missing between two segments of a log that is being recovered.
+/// Gaps between two segments of a log that is being recovered.
 ///
-/// Where a log has been led, a segment begins where the one before it ends. So a gap means that a
-/// crash has taken the end of the earlier segment, and what follows has to go. Three kinds of gaps
-/// are legal, and nothing goes for their sake:
-/// - below what had been flushed, or cleaned, when the crash came: the gap was there before;
-/// - further than the earlier segment reaches: no record of it can be missing there;
-/// - in a copy of a compacted log: Kafka begins a follower's segment with the first batch that it
-///   appends to it. Such a copy has gaps within its segments as well. And where Kafka was the last
-///   owner nobody can tell its gaps from a crash's; it keeps them all.
+/// On a leader, each segment starts where the previous one ends. So a gap usually means that a crash
+/// has lost the end of the earlier segment, and the later ones have to be removed. These gaps are
+/// legal:
+/// - One below the recovery point or the cleaner offset. It was there before the crash.
+/// - One that ends beyond the offsets that the earlier segment can hold.
+/// - One in a copy of a compacted log, which also has gaps inside its segments.
+/// - Any gap if Kafka was the last owner. Kafka starts a follower's segment at its first batch, so its
+///   gaps look like those of a crash. Kafka keeps them too.
 extension LogLoader {
-    /// Below it everything was on disk, or cleaning has been there.
+    /// Everything below this offset had been flushed or cleaned.
     var settledEnd: Offset { max(plan.recoveryPoint, plan.cleanedUpTo ?? .zero) }
 
-    /// Whether segment number `index` stays, though the one before it does not end where it begins.
+    /// Whether segment `index` is kept although the previous one ends at `end`.
     ///
-    /// A legal gap that nothing else tells of is filled with a batch without records: then it needs
-    /// no judging after the next crash.
-    mutating func bridge(
+    /// If nothing else shows that the gap is legal, it is filled with an empty batch. The next recovery
+    /// then finds no gap.
+    mutating func acceptsGap(
         from end: Offset, toSegment index: Int, _ contents: inout LogContents
     ) throws(LogError) -> Bool {
         let base = contents.segments[index].baseOffset
-        // Records are in both.
+        // The segments overlap.
         if end > base { return false }
         let path = contents.segments[index].path(.log)
         if base <= settledEnd || plan.isRecoveryPointLost {
@@ -43,15 +43,15 @@ extension LogLoader {
         return true
     }
 
-    /// Throws `corrupt` where offsets are missing between two segments that had been flushed.
+    /// Throws `corrupt` if there is a gap between two flushed segments.
     ///
-    /// For a log that tolerates no loss: neither a clean stop nor a recovery point at the log's end
-    /// has anybody else look at the earlier segments.
+    /// This is for a log that tolerates no loss. Otherwise opening never reads the segments below the
+    /// recovery point.
     func requireWhole(_ contents: LogContents) throws(LogError) {
         for (index, next) in contents.segments.enumerated().dropFirst() {
             if next.baseOffset > plan.recoveryPoint { return }
             var segment = contents.segments[index - 1]
-            let end = try segment.measureTail(context)
+            let end = try segment.findEnd(context)
             if end == next.baseOffset { continue }
             throw .corrupt(
                 file: next.path(.log), position: 0,
@@ -63,9 +63,9 @@ extension LogLoader {
         from start: Offset, to end: Offset, inSegment index: Int, _ contents: inout LogContents
     ) throws(LogError) {
         do throws(LogError) {
-            _ = try contents.holdOffsets(from: start, to: end, inSegment: index, configuration)
+            _ = try contents.appendEmptyBatch(from: start, to: end, inSegment: index, configuration)
         } catch .io(let error) where error.isNoSpace {
-            // It is judged again after the next crash.
+            // The next recovery checks the gap again.
             return
         }
         try context.committing { () throws(FileError) in
@@ -77,8 +77,8 @@ extension LogLoader {
         contents.segments[index].noteSync()
     }
 
-    /// Whether Kafka was the log's last owner and did not stop cleanly: it keeps the indexes of the
-    /// newest segment at their full size, the rest of them zeros.
+    /// Whether Kafka was the last owner and did not stop cleanly. It then leaves the indexes of the
+    /// active segment at full size, padded with zeros.
     func isLeftByKafka(_ contents: LogContents) throws(LogError) -> Bool {
         let newest = contents.segments[contents.activeIndex]
         return try context.reading { () throws(FileError) in
@@ -93,7 +93,7 @@ extension LogLoader {
                 guard end.array.allSatisfy({ $0 == 0 }) else { return false }
                 sizes.append(size)
             }
-            // Both are as large as whole entries allow.
+            // Kafka rounds both sizes down from the same limit.
             return abs(sizes[0] - sizes[1]) < TimeIndexEntry.size
         }
     }

@@ -1,34 +1,34 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// What is done with a log after a crash.
+/// Recovery after a crash.
 extension LogLoader {
-    /// The segment that holds the recovery point; where that is its beginning the one before, which
-    /// was left after its records had been flushed: the last entries of its indexes may be torn.
+    /// The segment that holds the recovery point. If that is its base offset, the previous segment
+    /// instead: its records were flushed before the roll, but its last index entries may be torn.
     func firstToScan(_ contents: LogContents) -> Int {
         guard let index = contents.segmentIndex(for: plan.recoveryPoint) else { return 0 }
         let begins = contents.segments[index].baseOffset == plan.recoveryPoint
         return begins ? max(index - 1, 0) : index
     }
 
-    /// Checks the segments that reach beyond the recovery point and cuts the log at the first batch
-    /// there that is not whole.
+    /// Checks the segments from the recovery point on, and truncates the log at the first invalid
+    /// batch.
     mutating func recover(
         _ contents: inout LogContents, isSynced: Bool, _ scanned: (Int) -> Void
     ) throws(LogError) {
         let first = firstToScan(contents)
         var index = first
         var end = contents.segments[first].baseOffset
-        // The epochs go to disk before the records do: the checkpoint knows all leaders of what was
-        // flushed, and the batches' epochs, covered by no checksum, are not asked. Above that, it
-        // may know leaders whose records were lost.
+        // The epochs are synced before the records, so the checkpoint is right up to the recovery
+        // point. Above it, the checkpoint may name epochs whose records were lost, so there the batches
+        // decide.
         let flushed = contents.epochs.entries.isEmpty ? .zero : plan.recoveryPoint
         contents.epochs.truncate(toEnd: flushed)
         if first == contents.activeIndex, flushed == plan.recoveryPoint,
             try contents.segments[first].isComplete(
                 endingAt: flushed, indexInterval: configuration.indexIntervalBytes, context)
         {
-            if !isSynced { contents.segments[first].distrust() }
+            if !isSynced { contents.segments[first].markUnsynced() }
             try context.reading { () throws(FileError) in
                 try contents.segments[first].opened(files).releaseReserved()
             }
@@ -39,12 +39,12 @@ extension LogLoader {
         let settled = settledEnd
         while index < contents.segments.count {
             if index > first, end != contents.segments[index].baseOffset,
-                try !bridge(from: end, toSegment: index, &contents)
+                try !acceptsGap(from: end, toSegment: index, &contents)
             {
                 try removeSegments(from: index, &contents)
                 break
             }
-            if !isSynced { contents.segments[index].distrust() }
+            if !isSynced { contents.segments[index].markUnsynced() }
             var epochs = contents.epochs
             var hasGaps = contents.hasCopiedGaps
             var next: Offset?
@@ -55,7 +55,7 @@ extension LogLoader {
                 if header.baseOffset >= flushed {
                     epochs.find(header.partitionLeaderEpoch, from: header.baseOffset)
                 }
-                // What a leader appends has no gaps before cleaning has been there.
+                // A leader's log has gaps only where it has been cleaned.
                 if let next, header.baseOffset > next, next >= settled { hasGaps = true }
                 next = header.nextOffset
             }
@@ -64,12 +64,12 @@ extension LogLoader {
             end = scan.nextOffset
             scanned(contents.segments[index].size)
             if let reason = scan.damage {
-                try cut(index, scan, reason, &contents)
+                try truncateAtDamage(index, scan, reason, &contents)
                 break
             }
             try context.writing { () throws(FileError) in
                 try contents.segments[index].opened(files).releaseReserved()
-                // A segment that was left has its greatest timestamp last.
+                // The time index of a rolled segment must end with its greatest timestamp.
                 if index < contents.activeIndex {
                     try contents.segments[index].appendTimeEntry(files)
                     try contents.segments[index].writeIndexes(files)
@@ -93,9 +93,9 @@ extension LogLoader {
         }
     }
 
-    /// Finds the leaders of batches before those that the checkpoint knows: records that were
-    /// deleted are back, because the log's new start was not on disk.
-    func recallEpochs(_ contents: inout LogContents) throws(LogError) {
+    /// Reads the epochs of batches that come before the checkpoint's first entry. They exist if deleted
+    /// records came back, because the new log start offset had not been written.
+    func readEarlierEpochs(_ contents: inout LogContents) throws(LogError) {
         let start = contents.startOffset
         let known = contents.epochs.entries.first?.start ?? contents.endOffset
         guard start < known, let first = contents.segmentIndex(for: start) else { return }
@@ -114,7 +114,7 @@ extension LogLoader {
         contents.epochs = epochs
     }
 
-    /// Bytes of the segments that reach beyond `recoveryPoint`; none where that cannot be told.
+    /// The size of the segments from `recoveryPoint` on; zero if they cannot be listed.
     static func bytesToRecover(
         in directory: String, from recoveryPoint: Offset, _ files: any FileSystem
     ) -> Int {
@@ -130,7 +130,7 @@ extension LogLoader {
         }
     }
 
-    private mutating func cut(
+    private mutating func truncateAtDamage(
         _ index: Int, _ scan: SegmentScan, _ reason: String, _ contents: inout LogContents
     ) throws(LogError) {
         let path = contents.segments[index].path(.log)
@@ -149,7 +149,7 @@ extension LogLoader {
         let lost = contents.segments[index].size - scan.end
         let isPartial = try contents.segments[index].ends(withinBatchAt: scan.end, context)
         try context.committing { () throws(FileError) in
-            try contents.segments[index].cut(to: scan.end, files)
+            try contents.segments[index].truncate(to: scan.end, files)
         }
         try context.indexing { () throws(FileError) in
             try contents.segments[index].writeIndexes(files)
@@ -159,7 +159,7 @@ extension LogLoader {
         try removeSegments(from: index + 1, &contents)
     }
 
-    /// The first offset of what is whole after a damaged place; nil where nothing is.
+    /// The base offset of the first whole batch after the damage; nil if there is none.
     private func wholeBatch(
         after position: Int, ofSegment index: Int, _ contents: LogContents
     ) throws(LogError) -> Offset? {
@@ -172,7 +172,7 @@ extension LogLoader {
         return contents.segments[(index + 1)...].first { $0.size > 0 }?.baseOffset
     }
 
-    /// What is no batch may be a message of an older format: whole, and not to be cut off.
+    /// Throws if the bytes are a message of an older format, which must not be truncated as damage.
     private func refuseOldFormat(_ segment: Segment, at position: Int) throws(LogError) {
         let path = segment.path(.log)
         let format = try context.reading { () throws(FileError) in

@@ -1,44 +1,44 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// How a log is to be opened, from what the directory's checkpoints say.
+/// What the directory's marker and checkpoints say about a log.
 struct OpeningPlan: Sendable {
-    /// Files are as their last owner left them: nothing is scanned but the tail.
+    /// The last owner stopped cleanly, so only the end of the log is read.
     var isClean: Bool
-    /// The checkpoint could not be read: nobody knows what had been flushed. All is scanned, and
-    /// nothing is cut that may have been on disk.
+    /// The checkpoint could not be read. The whole log is scanned, and nothing that may have been
+    /// flushed is truncated.
     var isRecoveryPointLost = false
-    /// What the checkpoint says of it; somebody may know better by the time the log is opened.
+    /// From the checkpoint. `Log.highWatermark` overrides it if it is set before the log is opened.
     var highWatermark: Offset?
-    /// All below had been flushed; nil where the checkpoint says nothing of the log.
+    /// The recovery point; nil if the checkpoint does not list the log.
     var flushedUpTo: Offset?
-    /// The log's start, where records were deleted within a segment.
+    /// The log start offset, if it is inside a segment.
     var startOffset: Offset = .zero
-    /// Cleaning has been at the log up to here, so that offsets may be missing below whatever the
-    /// settings say now: a broker learns a topic's settings only after its logs are open.
+    /// The cleaner offset. Gaps below it are legal whatever the settings say, because a broker learns a
+    /// topic's settings only after its logs are open.
     var cleanedUpTo: Offset?
 
     var recoveryPoint: Offset { flushedUpTo ?? .zero }
     var wasCleaned: Bool { cleanedUpTo != nil }
 }
 
-/// Opens the log in a partition's directory: finishes what a crash left half done, finds the
-/// segments, and after a crash checks what had not been flushed.
+/// Opens a log. It finishes what a crash interrupted, finds the segments, and after a crash checks the
+/// unflushed records.
 struct LogLoader {
     let context: DirectoryContext
     let partition: TopicPartition
     let directory: String
     let plan: OpeningPlan
     let configuration: LogConfiguration
-    /// As `Log.highWatermark`. Where nobody has set it yet, the checkpoint's holds while the log is
-    /// opened: transactions decided above count as such for who sets it later.
+    /// As `Log.highWatermark`. If that is not set yet, the checkpoint's value is used during loading,
+    /// so that transactions above it count as not replicated.
     let highWatermark: Offset?
     let now: Timestamp
     /// The files are as a clean stop left them; otherwise the log is recovered.
     private(set) var isTrusted = false
     /// Kafka crashed with the log open. Only found out for a directory with an inventory.
     private(set) var wasLeftByKafka = false
-    /// What the next start is to take for flushed, where the log turns out to be damaged.
+    /// The recovery point for the next start, if the log turns out to be damaged.
     var flushedUpTo: Offset?
     private(set) var findings: [RecoveryReport.Finding.Kind] = []
 
@@ -80,7 +80,7 @@ struct LogLoader {
         if !configuration.toleratesLoss { try requireWhole(contents) }
         if !plan.isClean, context.inventory != nil { wasLeftByKafka = try isLeftByKafka(contents) }
         if plan.isClean { isTrusted = try measure(&contents, found) }
-        // After a crash also what the last owner made and did not sync. Recovery may remove a
+        // After a crash, the last owner's new files may not be synced. Recovery may also remove a
         // transaction index.
         let areNamesOnDisk =
             isTrusted || (isSynced && !found.wasRepaired && found.transactional.isEmpty)
@@ -89,24 +89,24 @@ struct LogLoader {
         if !isTrusted {
             // A crash before the first checkpoint: nothing is known to be replicated.
             contents.highWatermark = contents.highWatermark ?? .zero
-            // Those that are not scanned below.
+            // Only for the segments that `recover` does not scan.
             try rebuildMissingIndexes(&contents, firstToScan(contents), found)
             try recover(&contents, isSynced: isSynced, scanned)
         }
-        if !isTrusted || epochs == nil { try recallEpochs(&contents) }
+        if !isTrusted || epochs == nil { try readEarlierEpochs(&contents) }
         try settle(&contents)
         if highWatermark == nil { contents.highWatermark = nil }
         contents.checkAll()
         return contents
     }
 
-    /// Finds where a cleanly stopped log ends. Returns whether that is where it had been flushed
-    /// to; if not, something has happened to its files since.
+    /// Finds the end of a cleanly stopped log. Returns false if that is not its recovery point, which
+    /// means that its files have changed since.
     private mutating func measure(
         _ contents: inout LogContents, _ found: PartitionFiles
     ) throws(LogError) -> Bool {
         try rebuildMissingIndexes(&contents, contents.segments.count, found)
-        let end = try contents.segments[contents.activeIndex].measureTail(context)
+        let end = try contents.segments[contents.activeIndex].findEnd(context)
         // Recovery finds the batch whose base offset is damaged.
         if end == .none { return false }
         contents.endOffset = end
@@ -118,7 +118,7 @@ struct LogLoader {
         return false
     }
 
-    /// The segments by their `.log` files; a first one where there is none.
+    /// One segment for each `.log` file. If there is none, it creates one.
     private func segments(_ found: PartitionFiles) throws(LogError) -> [Segment] {
         try context.writing { () throws(FileError) in
             var segments: [Segment] = []
@@ -140,14 +140,14 @@ struct LogLoader {
                     try Segment(
                         creatingAt: plan.startOffset, directory: directory, created: now,
                         jitter: LogContents.jitter(configuration, context.world), files: files))
-                // Were it lost, and one after it not, the log would begin there.
+                // If a crash lost this file but kept a later one, the log would start at that one.
                 try files.synchronizeDirectory(directory)
             }
             return segments
         }
     }
 
-    /// nil for a file that cannot be believed: the batches know their epochs, too.
+    /// Returns nil if the file is damaged. The epochs are then read from the batches.
     private func readEpochs() throws(LogError) -> LeaderEpochs? {
         let path = directory + "/" + LeaderEpochCheckpoint.fileName
         do throws(LogError) {
@@ -160,14 +160,14 @@ struct LogLoader {
         }
     }
 
-    /// Makes the indexes of those of the first `count` segments that have none, as Kafka does.
+    /// Rebuilds the missing indexes of the first `count` segments, as Kafka does.
     private mutating func rebuildMissingIndexes(
         _ contents: inout LogContents, _ count: Int, _ found: PartitionFiles
     ) throws(LogError) {
         for index in 0..<count where contents.segments[index].size > 0 {
             let base = contents.segments[index].baseOffset
             if found.indexed.contains(base) { continue }
-            contents.segments[index].distrust()
+            contents.segments[index].markUnsynced()
             context.world.log(
                 .warn,
                 "log \(partition): the indexes of segment \(base) are missing, and are rebuilt")
@@ -181,7 +181,7 @@ struct LogLoader {
             try context.writing { () throws(FileError) in
                 try contents.segments[index].appendTimeEntry(files)
                 try contents.segments[index].writeIndexes(files)
-                // Now: after the next crash nobody looks at this segment's indexes.
+                // Sync now, because the next recovery will not check this segment's indexes.
                 for file in try contents.segments[index].filesToSynchronize(files) {
                     try file.synchronize()
                 }
@@ -199,7 +199,7 @@ struct LogLoader {
     /// Reconciles start, end, epochs, snapshots and producers with one another.
     private func settle(_ contents: inout LogContents) throws(LogError) {
         if contents.startOffset > contents.endOffset {
-            // Records were deleted up to a point that the log, cut, no longer reaches.
+            // Recovery has truncated the log below its start offset.
             context.world.log(
                 .warn,
                 "log \(partition) ends at \(contents.endOffset), below its start offset "
@@ -213,7 +213,7 @@ struct LogLoader {
         let end = contents.endOffset
         let bases = Set(contents.segments.map(\.baseOffset))
         let newest = contents.snapshots.last { $0 <= end }
-        // One for each segment, and the newest: a clean stop leaves it at the end.
+        // Keep one for each segment, and the newest, which a clean stop writes at the end.
         try contents.removeSnapshots { $0 > end || ($0 != newest && !bases.contains($0)) }
         try restoreProducers(&contents)
     }
@@ -222,12 +222,12 @@ struct LogLoader {
         let old = contents.forgetRecords(
             startingAt: contents.startOffset, now: now, configuration)
         contents.segments = [try old.replace(context)]
-        contents.isBeingCut = false
+        contents.isBeingTruncated = false
         try context.synchronizeNames(in: directory)
     }
 
-    /// Fills the producer table. Transaction indexes that cannot be believed are recreated: after a
-    /// crash those of the segments scanned, else such as do not look right.
+    /// Fills the producer table, and rebuilds the transaction indexes that are damaged or above the
+    /// recovery point.
     private func restoreProducers(_ contents: inout LogContents) throws(LogError) {
         let scanned =
             isTrusted
@@ -236,13 +236,13 @@ struct LogLoader {
         where try !contents.segments[index].isTransactionIndexSound(context) {
             let path = contents.segments[index].path(.txnindex)
             context.world.log(.warn, "\(path) is damaged, and is rebuilt")
-            try contents.remakeTransactionIndexes(index..<index + 1, now: now)
+            try contents.rebuildTransactionIndexes(index..<index + 1, now: now)
         }
         if scanned < contents.segments.count {
-            // Later snapshots were not synced; they are recreated on the way.
+            // Later snapshots were not synced. The replay writes them again.
             let base = contents.segments[scanned].baseOffset
             try contents.removeSnapshots { $0 > base }
-            try contents.remakeTransactionIndexes(scanned..<contents.segments.count, now: now)
+            try contents.rebuildTransactionIndexes(scanned..<contents.segments.count, now: now)
         } else {
             try contents.rebuildProducers(now: now)
         }

@@ -1,8 +1,7 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// The files in a partition's directory that belong to the log, after what a crash left half done
-/// has been finished or undone.
+/// Lists a log's files, after finishing or undoing what a crash has interrupted.
 struct PartitionFiles {
     /// Base offsets of `.log` files, ascending.
     private(set) var logs: [Offset] = []
@@ -15,14 +14,15 @@ struct PartitionFiles {
     /// Files were removed or renamed.
     private(set) var wasRepaired = false
 
-    /// - `.deleted` and `.tmp` go: the first were on their way out, the second never finished.
-    /// - `.cleaned` go: cleaning had not finished, the originals are there. `.swap` files at or
-    ///   after the first of them go before: they are part of the same unfinished work.
-    /// - Other `.swap` files take the place of the segments that they were made from.
-    /// - Index files without a log go.
+    /// - `.deleted` and `.tmp` files are removed.
+    /// - `.cleaned` files are removed, because that cleaning did not finish and the originals still
+    ///   exist. The `.swap` files at or after the first of them belong to the same work, and are
+    ///   removed first.
+    /// - Other `.swap` files replace the segments that they were made from.
+    /// - Indexes without a `.log` file are removed.
     ///
-    /// A crash on the way, whatever of the unsynced changes it takes back, leaves a directory that
-    /// comes to the same end. `CleaningRound` says how these files come about.
+    /// After a crash at any of these steps, the next opening reaches the same result. `CleaningRound`
+    /// explains where the files come from.
     init(in directory: String, _ context: DirectoryContext) throws(LogError) {
         let names = try context.reading { () throws(FileError) in
             try context.files.list(directory)
@@ -47,7 +47,7 @@ struct PartitionFiles {
         wasRepaired = !(leftovers.isEmpty && cleaned.isEmpty && swaps.isEmpty)
         try Self.remove(leftovers, in: directory, context)
         let isUnfinished = { (swap: SwapFile) in firstCleaned.map { swap.base >= $0 } ?? false }
-        // In two steps: a `.swap` without the `.cleaned` beside it would pass for finished.
+        // In two steps, because a `.swap` file without its `.cleaned` file would look finished.
         try Self.removeDurably(swaps.filter(isUnfinished).map(\.name), in: directory, context)
         try Self.removeDurably(cleaned, in: directory, context)
         swaps.removeAll(where: isUnfinished)
@@ -55,7 +55,7 @@ struct PartitionFiles {
         try sort(live, directory, context)
     }
 
-    /// A file of a finished cleaning that has not got its name yet.
+    /// A file of a finished cleaning that does not have its final name yet.
     private struct SwapFile {
         let base: Offset
         let kind: LogFileName.Kind
@@ -86,8 +86,8 @@ struct PartitionFiles {
         }
     }
 
-    /// Removes the segments that a finished cleaning replaces, then gives its files their names:
-    /// the `.log` before the others, which are missed no longer once it has its own.
+    /// Removes the segments that a finished cleaning replaces, and then renames its files. The `.log`
+    /// file goes first, so that a renamed index is never taken for an original's.
     private static func complete(
         _ swaps: [SwapFile], _ live: inout Set<String>, _ directory: String,
         _ context: DirectoryContext

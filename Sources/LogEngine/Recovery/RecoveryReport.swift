@@ -1,25 +1,24 @@
 package import ApusPrimitives
 
-/// What opening a log directory found and did. Each line of it was also said in the process's log.
+/// What opening a log directory found and did. Each finding has also been logged.
 package struct RecoveryReport: Sendable {
-    /// A log that lost something, or could not be trusted.
+    /// A log that has lost records, or is damaged.
     package struct Finding: Sendable, CustomStringConvertible {
         package enum Kind: Sendable {
-            /// The end of a file that a crash had left unfinished was cut. `isPartial`: the file ended
-            /// within the batch, as it does when a process dies in the middle of a write.
+            /// A torn end of a file was truncated. `isPartial` means that the file ended inside the
+            /// batch, as when a process dies during a write.
             case cut(file: String, position: Int, bytes: Int, reason: String, isPartial: Bool)
-            /// A segment after a cut, whose records would no longer follow on.
+            /// A segment after a truncation was removed.
             case removedSegment(file: String, bytes: Int)
-            /// The log ends below the offset up to which it had been flushed: the disk lost
-            /// records.
+            /// The log ends below its recovery point, so the disk has lost records.
             case endsBelowRecoveryPoint(end: Offset, recoveryPoint: Offset)
-            /// Records of a log that was never cleaned are missing before a segment, though they
-            /// had been flushed. The log has a gap there; nothing was cut.
+            /// Flushed records are missing before a segment of a log that was never cleaned. The log
+            /// has a gap there, and nothing was truncated.
             case missing(file: String, from: Offset, to: Offset)
-            /// Damage in what had been flushed. Nothing was cut; the log refuses every call with
-            /// it.
+            /// Flushed records are damaged. Nothing was truncated, and every call to the log throws
+            /// this error.
             case damaged(LogError)
-            /// Its files could not be read or written now; its first use tries again.
+            /// The log's files could not be read or written. Its first use tries again.
             case unchecked(LogError)
         }
 
@@ -48,11 +47,11 @@ package struct RecoveryReport: Sendable {
         }
     }
 
-    /// The last owner of the directory had stopped cleanly: nothing was scanned.
+    /// The last owner stopped cleanly, so nothing was scanned.
     package internal(set) var wasCleanStop: Bool
     /// The directory had no owner before, and has no log.
     package internal(set) var isNew = false
-    /// The life of the broker that stopped cleanly, as the marker says (KIP-966).
+    /// The broker epoch in the clean-shutdown marker (KIP-966).
     package internal(set) var brokerEpoch = BrokerEpoch.none
     package internal(set) var logCount = 0
     package internal(set) var findings: [Finding] = []
@@ -63,7 +62,7 @@ package struct RecoveryReport: Sendable {
         package let logCount: Int
         /// Bytes of segments that were checked.
         package internal(set) var bytesDone = 0
-        /// Bytes of the segments that reach after their logs' recovery points.
+        /// The size of the segments from the recovery points on.
         package let byteCount: Int
         /// The log that was worked on last.
         package internal(set) var partition: TopicPartition?

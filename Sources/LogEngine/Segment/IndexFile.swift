@@ -1,26 +1,26 @@
 internal import ApusPrimitives
 
-/// An index file: entries of one size, in order, found by binary search with `pread`.
+/// An index file: sorted entries of one size, searched with `pread`.
 ///
-/// New entries wait in memory, at most 256, because they need not survive a crash: recovery makes
-/// them again from the log. They are on disk after `writePending`, durable after a sync.
+/// Up to 256 new entries wait in memory. They need not survive a crash, because recovery rebuilds them
+/// from the log. They are in the file after `writePending`, and durable after a sync.
 struct IndexFile<Entry: IndexEntry>: Sendable {
     /// Entries that may wait in memory.
     static var pendingLimit: Int { 256 }
-    /// Entries that a search reads in one piece.
+    /// Entries that a search reads at a time.
     private static var block: Int { 512 }
 
     let path: String
     private var file: (any File)?
-    /// Entries in the file; nil while nobody has looked.
+    /// The number of entries in the file; nil until it has been read.
     private var stored: Int?
-    /// The last of them, where known.
+    /// The last entry in the file, if known.
     private var newest: Entry?
     private var pending: [Entry] = []
     /// The file has changed since the last sync.
     private(set) var needsSync = false
 
-    /// An index whose file, if any, is looked at when it is first needed.
+    /// An index whose file, if it has one, is read at first use.
     init(path: String) { self.path = path }
 
     /// An index known to have no file yet.
@@ -31,7 +31,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
 
     // MARK: Reading
 
-    /// The number of entries; a broken last one does not count.
+    /// The number of entries. A partial one at the end does not count.
     mutating func count(_ files: any FileSystem) throws(FileError) -> Int {
         try storedCount(files) + pending.count
     }
@@ -43,7 +43,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         if count > 0 {
             let file = try opened(files)
             count = try Entry.countBeforeZeros(in: file, of: count)
-            // Entries to come must not be followed by zeros that pass for older ones.
+            // Zeros after new entries would look like entries that are out of order.
             if count < size / Entry.size {
                 needsSync = true
                 try file.truncate(to: count * Entry.size)
@@ -65,7 +65,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         return newest
     }
 
-    /// The file, made when missing.
+    /// Creates the file if it is missing.
     mutating func opened(_ files: any FileSystem) throws(FileError) -> any File {
         if let file { return file }
         let opened = try files.open(path, .create)
@@ -78,18 +78,17 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         return Entry(from: bytes, at: 0)
     }
 
-    /// The two entries between which a condition stops to hold.
+    /// The place in the index where a condition turns false.
     struct Split {
-        /// The number of entries for which it holds, all at the front.
+        /// The number of entries before that place.
         let count: Int
-        /// The last for which it holds.
+        /// The last entry for which the condition is true.
         let below: Entry?
-        /// The first for which it does not.
+        /// The first entry for which it is false.
         let above: Entry?
     }
 
-    /// The last entry for which `isAtOrBelow` holds; it holds for a run of entries from the first
-    /// on. `share` as for `split`.
+    /// The last entry for which `isAtOrBelow` is true. The parameters are those of `split`.
     mutating func floor(
         _ files: any FileSystem, share: (Entry) -> Double = { _ in 0.5 },
         where isAtOrBelow: (Entry) -> Bool
@@ -97,10 +96,10 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         try split(files, share: share, where: isAtOrBelow).below
     }
 
-    /// Where `isBelow` stops to hold; it holds for a run of entries from the first on.
+    /// Finds the first entry for which `isBelow` is false. It must be false for all later entries too.
     ///
-    /// - Parameter share: told the last entry, says for what part of the entries `isBelow` probably
-    ///   holds, 0 to 1. Where that comes close, one read finds the place, however many there are.
+    /// - Parameter share: given the last entry, estimates the fraction of entries for which `isBelow`
+    ///   is true. With a good estimate, the search takes one read.
     mutating func split(
         _ files: any FileSystem, share: (Entry) -> Double = { _ in 0.5 },
         where isBelow: (Entry) -> Bool
@@ -121,7 +120,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
             probe = Int(Double(stored) * min(max(share(last), 0), 1))
         }
         while low < high {
-            // Some hundred entries cost what one does.
+            // Reading a few hundred entries costs no more than reading one.
             let start = min(max(probe - Self.block / 2, low), max(high - Self.block, low))
             let count = min(Self.block, high - start)
             let entries = try opened(files).read(
@@ -140,7 +139,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
             }
             if first > start { low = first }
             if first < start + count { high = first }
-            // Where the guess was not far off the place is near; where it was, halves end the search.
+            // Look close to the estimate first, in growing steps, and then bisect.
             let middle = low + (high - low) / 2
             probe = first > start ? min(low + reach, middle) : max(high - reach, middle)
             reach *= 8
@@ -148,8 +147,8 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         return Split(count: low, below: below, above: above)
     }
 
-    /// Goes through the entries from number `first` on until `visit` says false. Reads a bounded
-    /// piece at a time, however long the file is.
+    /// Visits the entries from number `first` on, until `visit` returns false. It reads one block at a
+    /// time.
     mutating func walk(
         _ files: any FileSystem, from first: Int, _ visit: (Entry) -> Bool
     ) throws(FileError) {
@@ -167,7 +166,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         for entry in pending.dropFirst(number - stored) where !visit(entry) { return }
     }
 
-    /// Whether the file holds whole entries only, in order, and all satisfy `isPlausible`.
+    /// Whether the file holds only whole entries that are in order and satisfy `isPlausible`.
     mutating func isSound(
         _ files: any FileSystem, where isPlausible: (Entry) -> Bool
     ) throws(FileError) -> Bool {
@@ -182,8 +181,8 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         return isSound
     }
 
-    /// The entries from the first on that keep the order and satisfy `isTrusted`: what of the file
-    /// can be believed after a crash. Files above `limit` bytes are not believed at all.
+    /// The leading entries that are in order and satisfy `isTrusted`. After a crash only these are
+    /// used. A file larger than `limit` bytes is not used at all.
     mutating func trustedPrefix(
         _ files: any FileSystem, limit: Int, where isTrusted: (Entry) -> Bool
     ) throws(FileError) -> (count: Int, last: Entry?) {
@@ -206,10 +205,10 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
 
     var pendingCount: Int { pending.count }
     var lastPending: Entry? { pending.last }
-    /// It is time to write what waits.
+    /// The pending entries should be written now.
     var isPendingFull: Bool { pending.count >= Self.pendingLimit }
 
-    /// Writes what waits in memory. The file exists afterwards, also when it is empty.
+    /// Writes the pending entries. The file exists afterwards, even if it is empty.
     mutating func writePending(_ files: any FileSystem) throws(FileError) {
         let count = try storedCount(files)
         let file = try opened(files)
@@ -220,7 +219,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         do throws(FileError) {
             try file.write(writer.finish(), at: count * Entry.size)
         } catch {
-            // Whole entries of it would be found later, when others have taken their places.
+            // Remove what was written, or stale entries could show up after later ones.
             try file.truncate(to: count * Entry.size)
             throw error
         }
@@ -229,8 +228,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         pending.removeAll()
     }
 
-    /// Drops all entries but the first `count`, in memory and in the file, and any bytes that are
-    /// no whole entry.
+    /// Keeps only the first `count` entries, in memory and in the file. A partial entry is removed too.
     mutating func truncate(_ files: any FileSystem, keeping count: Int) throws(FileError) {
         let before = try storedCount(files)
         pending.removeLast(max(pending.count - max(count - before, 0), 0))
@@ -242,7 +240,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         try opened(files).truncate(to: size)
     }
 
-    /// Drops the entries from the first on that does not satisfy `isKept`.
+    /// Drops the trailing entries that do not satisfy `isKept`.
     mutating func truncate(
         _ files: any FileSystem, where isKept: (Entry) -> Bool
     ) throws(FileError) {
@@ -253,8 +251,8 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         try truncate(files, keeping: count)
     }
 
-    /// Makes the file when there is none.
-    mutating func makeFile(_ files: any FileSystem) throws(FileError) {
+    /// Creates the file if it is missing.
+    mutating func createFile(_ files: any FileSystem) throws(FileError) {
         if stored == 0 { _ = try opened(files) }
     }
 
@@ -263,7 +261,7 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
         needsSync ? try opened(files).holding() : nil
     }
 
-    /// The file is about to be synced, if it had to be.
+    /// Call this just before the file is synced.
     mutating func noteSync() {
         if needsSync { file?.noteSynchronization() }
         needsSync = false
@@ -271,6 +269,6 @@ struct IndexFile<Entry: IndexEntry>: Sendable {
 
     var isOpen: Bool { file != nil }
 
-    /// Lets the descriptor go. Entries in memory stay.
+    /// Closes the descriptor. Pending entries stay in memory.
     mutating func closeFile() { file = nil }
 }

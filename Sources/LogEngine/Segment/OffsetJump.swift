@@ -1,31 +1,31 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// A batch that begins after the offset expected, until what follows shows whether to believe it.
+/// A batch whose base offset is higher than expected. Only what follows it shows whether that is
+/// damage.
 ///
-/// No checksum covers a batch's base offset. In a sound log offsets may be missing: compaction
-/// takes them away, here or in the log of a leader that this one was copied from. But then all that
-/// follows lies after the batch. Where a bit has flipped, what follows overlaps it, and would
-/// follow on it if it lay where it was expected.
+/// No checksum covers a base offset. Compaction also leaves gaps, here or on the leader that this log
+/// was copied from. After such a gap, the next batch starts after this one. If a bit has flipped
+/// instead, the next batch overlaps this one, and fits the expected offset.
 struct OffsetJump {
     let batch: LocatedBatch
-    /// The offset after the batch before it.
+    /// The end offset of the previous batch.
     let expected: Offset
 
     private var nextOffset: Offset { batch.header.nextOffset }
 
-    /// The offset after the batch, if it began where it was expected.
+    /// The batch's end offset if it started at `expected`.
     private var nextIfExpected: Offset {
         expected.advanced(by: Int64(batch.header.lastOffsetDelta) + 1)
     }
 
-    /// Whether it cannot be where it says, with something after it that begins at `offset`.
+    /// Whether a next batch that starts at `offset` proves the base offset wrong.
     func isRefuted(byNext offset: Offset) -> Bool {
         offset < nextOffset && offset >= nextIfExpected
     }
 
-    /// Whether it cannot be where it says, with nothing sound after it: the log had been flushed up
-    /// to `point`, exactly the end of the batch if it began where it was expected.
+    /// Whether the recovery point proves the base offset wrong. It does if it is exactly
+    /// `nextIfExpected`. This is for a batch that no valid batch follows.
     func isRefuted(byFlushUpTo point: Offset) -> Bool {
         point < nextOffset && point == nextIfExpected
     }

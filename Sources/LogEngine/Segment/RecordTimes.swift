@@ -2,21 +2,20 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 extension Segment {
-    /// Whether the headers of a segment's batches give the records' times. Many clients leave the
-    /// greatest timestamp out or get it wrong, and until the end of 2026 Apus stored that as it
-    /// came.
+    /// Whether a segment's batch headers have the right timestamps. Many clients omit a batch's
+    /// greatest timestamp or get it wrong, and older segments hold such headers uncorrected.
     enum RecordTimes: Sendable, Equatable {
-        /// The segment was there when the log was opened, its file last changed at `modified`, and
-        /// nobody has read its records since.
+        /// The segment existed when the log was opened, and its records have not been read since. Its
+        /// file last changed at `modified`.
         case unread(modified: Timestamp)
-        /// All batches were appended by this process, after their headers had been checked.
+        /// This process appended all batches, after checking their headers.
         case asInHeaders
-        /// The records were read; this is the greatest of their times.
+        /// The records have been read, and this is their greatest timestamp.
         case latest(Timestamp)
-        /// The records were read as far as they can be, which is not all.
+        /// Some of the records cannot be read.
         case unknown
 
-        /// What is known of a segment that has the batches of both.
+        /// The value for a segment that holds the batches of both.
         func joined(_ other: RecordTimes) -> RecordTimes {
             switch (self, other) {
             case (.unknown, _), (_, .unknown): .unknown
@@ -32,14 +31,14 @@ extension Segment {
 }
 
 extension RecordBatchHeader {
-    /// The greatest timestamp is less than the first record's: the client has left it out. See
+    /// The greatest timestamp is below the first record's, so the client has omitted it. See
     /// `Segment.RecordTimes`.
     var hasWrongMaxTimestamp: Bool {
-        // The base is the first record's time only in batches that are as their client sent them.
+        // The base timestamp is the first record's only if the batch has not been rewritten.
         baseTimestamp > maxTimestamp && recordCount > 0 && deleteHorizon == nil
             && attributes.timestampType == .createTime
     }
 
-    /// The time from which the age of a segment counts that begins with the batch.
+    /// If the batch is a segment's first, the segment's age counts from this time.
     var ageStart: Timestamp { hasWrongMaxTimestamp ? baseTimestamp : maxTimestamp }
 }

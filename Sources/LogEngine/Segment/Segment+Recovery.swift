@@ -3,20 +3,20 @@ internal import ApusRecordFormat
 
 /// What a scan for damage found in a segment.
 struct SegmentScan {
-    /// After the last good batch.
+    /// The position after the last valid batch.
     let end: Int
-    /// The offset after the last good batch; the one expected, where there is none.
+    /// The offset after the last valid batch, or the expected offset if there is none.
     let nextOffset: Offset
-    /// Why what lies at `end` is not a batch; nil where the file ends there.
+    /// Why the bytes at `end` are not a batch; nil if the file ends there.
     let damage: String?
 }
 
 extension Segment {
     private static let checksumBufferBytes = 1 << 18
 
-    /// Learns, after a clean stop, the end of the log and the greatest timestamp: walks from the
-    /// last index entry to the end. Returns the offset after the last batch.
-    mutating func measureTail(_ context: DirectoryContext) throws(LogError) -> Offset {
+    /// Finds the segment's end and its greatest timestamp after a clean stop, by walking from the last
+    /// index entry. Returns the offset after the last batch, or `.none` if the offsets do not ascend.
+    mutating func findEnd(_ context: DirectoryContext) throws(LogError) -> Offset {
         let (entry, time) = try context.reading { () throws(FileError) in
             (try offsetIndex.last(context.files), try timeIndex.last(context.files))
         }
@@ -26,7 +26,7 @@ extension Segment {
                 offset: baseOffset.advanced(by: Int64($0.relativeOffset)))
         }
         let base = baseOffset
-        // Through `locate`, which does not believe an index that leads nowhere.
+        // `locate` ignores an index entry that points at no batch.
         let start = try entry.flatMap { (entry) throws(LogError) in
             try locate(base.advanced(by: Int64(entry.relativeOffset)), context)?.position
         }
@@ -58,13 +58,13 @@ extension Segment {
         try transactionIndex?.truncate(files) { $0.lastOffset < end }
     }
 
-    /// Checks every batch from the last index entry at or below `trusted` on, and makes the index
-    /// entries after it again. Nothing is cut.
+    /// Verifies every batch from the last index entry below `trusted` on, and rebuilds the index
+    /// entries after that one. It truncates nothing.
     ///
     /// - Parameters:
-    ///   - trusted: offsets below are on disk since an earlier flush, their index entries too.
-    ///   - successor: where the next segment begins; nil for the last one.
-    ///   - visit: called for each good batch.
+    ///   - trusted: lower offsets and their index entries were flushed earlier.
+    ///   - successor: the base offset of the next segment; nil for the last one.
+    ///   - visit: called for each valid batch.
     mutating func scanForDamage(
         trusted: Offset, before successor: Offset?, _ context: DirectoryContext,
         _ configuration: LogConfiguration, _ visit: (RecordBatchHeader) -> Void
@@ -74,7 +74,7 @@ extension Segment {
         let buffer = ByteStorage(capacity: min(size - start, Self.checksumBufferBytes))
         var scanner = BatchScanner(file: file, from: start, to: size, firstChunk: 65_536)
         var next = baseOffset
-        // The last batch passed, as long as it may not be where it says.
+        // The previous batch, while its base offset is in doubt.
         var jump: OffsetJump?
         while true {
             let step = try check(&scanner, file, buffer, context)
@@ -97,7 +97,7 @@ extension Segment {
                 return SegmentScan(end: position, nextOffset: next, damage: reason)
             case .batch(let header):
                 let batch = LocatedBatch(position: position, header: header)
-                // The index vouches for the offsets of a batch that the scan begins with.
+                // The index entry confirms the base offset of the scan's first batch.
                 if header.baseOffset == next || (position == start && start > 0) {
                     try accept(batch, context, configuration, visit)
                 } else {
@@ -109,9 +109,9 @@ extension Segment {
         }
     }
 
-    /// Whether the segment is as a clean stop at offset `end` leaves it, so that recovery has nothing to
-    /// write: its last batches are whole and end there, and its indexes agree with them. If so, its
-    /// greatest timestamp is known afterwards.
+    /// Whether recovery has nothing to write, because the segment looks as after a clean stop at `end`:
+    /// its last batches are whole, they end there, and the indexes agree with them. If so, the greatest
+    /// timestamp is known afterwards.
     mutating func isComplete(
         endingAt end: Offset, indexInterval: Int, _ context: DirectoryContext
     ) throws(LogError) -> Bool {
@@ -179,7 +179,8 @@ extension Segment {
         return (try? RecordBatchHeader(reading: head, at: 0)).map { $0.sizeInBytes > left } ?? false
     }
 
-    /// What lies where the scanner stands; a batch only where it is whole by itself.
+    /// Like `BatchScanner.peek`, but it also verifies the batch's checksum and that its offsets fit the
+    /// segment.
     private func check(
         _ scanner: inout BatchScanner, _ file: any File, _ buffer: ByteStorage,
         _ context: DirectoryContext
@@ -220,11 +221,11 @@ extension Segment {
         visit(batch.header)
     }
 
-    /// Keeps the index entries that were on disk before the crash and drops the others. Returns the
-    /// position to scan from: that of the last entry kept.
+    /// Keeps the index entries that were flushed before the crash, and drops the others. Returns the
+    /// position of the last entry kept, where the scan starts.
     ///
-    /// The two indexes may have reached the disk apart: only as far as the time index goes is the
-    /// greatest timestamp known, so what lies after is scanned again.
+    /// One index may have reached the disk without the other. The greatest timestamp is known only as
+    /// far as the time index goes, so the scan starts no later than that.
     private mutating func keepTrustedIndexes(
         _ trusted: Offset, _ context: DirectoryContext, _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
@@ -269,8 +270,8 @@ extension Segment {
         return start
     }
 
-    /// Whether the batch at `position` is the one that an index entry stands for. Where the entry
-    /// is that of several batches appended together, which Kafka writes, it does not tell.
+    /// Whether the index entry describes the batch at `position`. It returns false for an entry that
+    /// covers several batches, as Kafka writes them.
     private mutating func isBatch(
         at position: Int, of entry: OffsetIndexEntry, _ context: DirectoryContext
     ) throws(LogError) -> Bool {

@@ -14,14 +14,14 @@ extension Segment {
         }
     }
 
-    /// Where the first batch begins that reaches `target`, and its base offset, if there is one;
-    /// and the offset after the batch before it.
+    /// The position and base offset of the first batch that reaches `target`, and the end offset of the
+    /// batch before it.
     mutating func boundary(
         before target: Offset, _ context: DirectoryContext
     ) throws(LogError) -> (position: Int, next: Offset?, end: Offset) {
         if size == 0 { return (0, nil, baseOffset) }
         let file = try context.reading { () throws(FileError) in try opened(context.files) }
-        // From a batch that ends before the target, so that the one before the boundary is seen.
+        // Start one batch earlier, so that the walk sees the batch before the boundary.
         var scanner = try scanner(of: file, before: target.advanced(by: -1), context)
         var end = baseOffset
         let found = try walk(&scanner, context) { (found) throws(LogError) in
@@ -32,11 +32,11 @@ extension Segment {
         return (found?.position ?? size, found?.header.baseOffset, end)
     }
 
-    /// The segment from the batch that holds `target` on, to be read without the log's lock.
+    /// The segment from the batch that holds `target` on, for reading without the log's lock.
     ///
     /// - Parameters:
-    ///   - end: where the next segment begins, or the log ends.
-    ///   - withPrevious: the part begins before that batch, so that its base offset can be judged.
+    ///   - end: the base offset of the next segment, or the log end offset.
+    ///   - withPrevious: start one batch earlier, so that the base offset can be checked.
     mutating func part(
         from target: Offset, end: Offset, withPrevious: Bool = false, _ context: DirectoryContext
     ) throws(LogError) -> SegmentPart {
@@ -54,7 +54,7 @@ extension Segment {
             start: SegmentPart.Place(position: scanner.position, offset: first), target: target)
     }
 
-    /// A scanner that begins at or before the batch that holds `target`, by the index.
+    /// Uses the index to find a start at or before the batch that holds `target`.
     private mutating func scanner(
         of file: any File, before target: Offset, _ context: DirectoryContext
     ) throws(LogError) -> BatchScanner {
@@ -69,7 +69,8 @@ extension Segment {
         if position >= 0, position < size {
             var scanner = BatchScanner(file: file, from: position, to: size)
             let step = try context.reading { () throws(FileError) in try scanner.peek() }
-            // The entry may stand for several batches appended together; this is the first of them.
+            // Kafka writes one entry for several batches that were appended together. It points at the
+            // first.
             if case .batch(let header) = step, header.baseOffset <= target,
                 header.lastOffset.distance(from: baseOffset) <= Int64(entry.relativeOffset)
             {
@@ -82,8 +83,8 @@ extension Segment {
         return BatchScanner(file: file, from: 0, to: size)
     }
 
-    /// Goes through the batches from `position`, a batch's start, on until `visit` says false.
-    /// Returns where it stopped: the batch not passed, or the end.
+    /// Visits the batches from `position` on, until `visit` returns false. Returns the batch at which
+    /// it stopped, or nil at the end. A batch must start at `position`.
     mutating func walk(
         from position: Int, _ context: DirectoryContext,
         _ visit: (LocatedBatch, any File) throws(LogError) -> Bool
@@ -112,7 +113,7 @@ extension Segment {
         }
     }
 
-    /// The first batch from `position`, a batch's start, on that satisfies `isWanted`.
+    /// The first batch from `position` on that satisfies `isWanted`. A batch must start at `position`.
     mutating func firstBatch(
         from position: Int, _ context: DirectoryContext,
         where isWanted: (RecordBatchHeader) -> Bool
@@ -127,7 +128,7 @@ extension Segment {
         try firstBatch(from: position, context) { _ in true }?.header
     }
 
-    /// A whole batch in memory. Its size was checked against the file when it was located.
+    /// Reads a whole batch. Its size was checked against the file when it was located.
     func load(
         _ located: LocatedBatch, from file: any File, _ context: DirectoryContext
     ) throws(LogError) -> RecordBatch {
@@ -146,11 +147,11 @@ extension Segment {
         return try load(located, from: file, context)
     }
 
-    /// The greatest timestamp and where it is: from memory, else from the time index, else by a
-    /// scan.
+    /// The greatest timestamp and its offset. They come from memory, the time index or a scan,
+    /// whichever is first to know.
     mutating func latestMark(_ context: DirectoryContext) throws(LogError) -> TimeMark {
         if let latest { return latest }
-        // Retention and searches by time ask every segment: none stays open for that alone.
+        // Retention and searches by time ask every segment, so do not keep its file open.
         let wasOpen = timeIndex.isOpen
         let last = try context.reading { () throws(FileError) in
             try timeIndex.last(context.files)
@@ -166,7 +167,7 @@ extension Segment {
         return try scanForLatestMark(context)
     }
 
-    /// Makes sure that `latestMark` is what a batch says, and finds it again where it is not.
+    /// Checks `latestMark` against its batch, and scans the segment if they differ.
     mutating func confirmLatestMark(_ context: DirectoryContext) throws(LogError) {
         let mark = try latestMark(context)
         if mark.timestamp == .none { return }
@@ -199,20 +200,19 @@ extension Segment {
         return header.ageStart
     }
 
-    /// The first batch at or after `start` that may hold a record of `timestamp` or later. By its
-    /// header it does; or, unless headers are believed, that is wrong and nobody knows before it is
-    /// opened.
+    /// The first batch at or after `start` that may hold a record of `timestamp` or later. Unless
+    /// `believingHeaders` is set, that includes batches whose header has a wrong greatest timestamp.
     mutating func locate(
         timestamp: Timestamp, from start: Offset, believingHeaders: Bool,
         _ context: DirectoryContext
     ) throws(LogError) -> LocatedBatch? {
         let entry = try context.reading { () throws(FileError) in
-            // All before the entry's offset is older than its timestamp, or as old.
+            // No record before the entry's offset is newer than the entry's timestamp.
             try timeIndex.floor(context.files) { $0.timestamp < timestamp }
         }
         let first = baseOffset.advanced(by: Int64(entry?.relativeOffset ?? 0))
         guard let begin = try locate(max(first, start), context) else { return nil }
-        // Of a run of batches with wrong headers the last that begins too early, and no other, may
+        // Among consecutive batches with wrong headers that start too early, only the last one may
         // reach the time.
         var last: LocatedBatch?
         let found = try walk(from: begin.position, context) { (found, _) throws(LogError) in

@@ -1,9 +1,10 @@
 internal import ApusPrimitives
 
-/// The transaction index: which transactions were aborted by a marker in this segment.
+/// The transaction index lists the transactions that a marker in this segment has aborted.
 ///
-/// The file exists only where there is one. Entries wait in memory as those of other indexes do,
-/// but a flush does not succeed without them: below the recovery point nothing brings them back.
+/// Its file exists only if there is such a transaction. Entries wait in memory like those of the other
+/// indexes. But a flush fails unless they are written, because recovery does not rebuild them below the
+/// recovery point.
 extension Segment {
     /// Adds a transaction whose marker is this segment's last batch.
     mutating func append(
@@ -14,7 +15,7 @@ extension Segment {
         if transactionIndex?.isPendingFull == true { try writeAborted(files) }
     }
 
-    /// Writes entries that wait in memory.
+    /// Writes the pending entries.
     mutating func writeAborted(_ files: any FileSystem) throws(FileError) {
         guard let waiting = transactionIndex?.pendingCount, waiting > 0 else { return }
         try transactionIndex?.writePending(files)
@@ -35,8 +36,8 @@ extension Segment {
         return all
     }
 
-    /// Adds to `found` the transactions that reach into the offsets from `first` to below `end`.
-    /// Returns true when no later segment can hold one more.
+    /// Adds the aborted transactions that overlap `first..<end` to `found`. Returns true if no later
+    /// segment can hold another one.
     mutating func collectAborted(
         from first: Offset, upTo end: Offset, into found: inout [AbortedTransaction],
         _ context: DirectoryContext
@@ -55,7 +56,7 @@ extension Segment {
         return isComplete
     }
 
-    /// An offset that all batches below `position` lie below; nil when the index knows none.
+    /// An offset above all batches that start before `position`; nil if the index has none.
     mutating func offsetBound(
         ofPosition position: Int, _ context: DirectoryContext
     ) throws(LogError) -> Offset? {
@@ -68,7 +69,7 @@ extension Segment {
         return entry.map { baseOffset.advanced(by: Int64($0.relativeOffset)) }
     }
 
-    /// Whether the file looks like what was written: whole entries in order, of this segment.
+    /// Whether the file holds only whole entries that are in order and belong to this segment.
     mutating func isTransactionIndexSound(
         _ context: DirectoryContext
     ) throws(LogError) -> Bool {
@@ -84,8 +85,8 @@ extension Segment {
         IndexFile(newAt: path(.txnindex) + ".tmp")
     }
 
-    /// Puts an index that was recreated in the old one's place, durably and in one step: where the
-    /// segment lies below the recovery point, nobody would notice that one is missing.
+    /// Replaces the transaction index with a rebuilt one, durably and atomically. Below the recovery
+    /// point, a missing index would go unnoticed.
     mutating func adopt(
         _ index: IndexFile<AbortedTransaction>, _ files: any FileSystem
     ) throws(FileError) {

@@ -1,11 +1,12 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// One segment: a `.log` file and its indexes. Files are opened when first needed.
+/// One segment: a `.log` file and its indexes. Files are opened at first use. The log's lock guards it.
 ///
-/// Invariants: `size` bytes of the `.log` file are complete batches in the order of their offsets;
-/// every index entry's position is the start of a batch below `size`.
-/// Not shared: the log that holds it guards it.
+/// Invariants:
+/// - The first `size` bytes of the `.log` file are whole batches with ascending offsets.
+/// - Index entries ascend, and each points at the start of a batch below `size`.
+/// - An empty segment has no first timestamp.
 struct Segment: Sendable {
     /// The greatest timestamp, and the last offset of the first batch that has it.
     struct TimeMark: Sendable, Equatable {
@@ -15,32 +16,33 @@ struct Segment: Sendable {
 
     let baseOffset: Offset
     let directory: String
-    /// Follows the names of its files; empty, but for a segment that cleaning has not put in place.
+    /// Ends the names of its files. It is empty, except while cleaning writes the segment.
     let suffix: String
     private(set) var size: Int
-    /// When this process made the segment or found it; for segments without timestamps.
+    /// When this process created or opened the segment. It gives the age of one without timestamps.
     let created: Timestamp
-    /// Taken off `segment.ms`, so that partitions made together do not roll together.
+    /// Subtracted from `segment.ms`, so that partitions that were created together do not roll
+    /// together.
     let jitter: Int64
     private var file: (any File)?
     var offsetIndex: IndexFile<OffsetIndexEntry>
     var timeIndex: IndexFile<TimeIndexEntry>
-    /// nil: no transaction that was aborted has its marker in this segment, and there is no file.
+    /// nil if no marker in this segment has aborted a transaction. There is no file then.
     var transactionIndex: IndexFile<AbortedTransaction>?
     private var bytesSinceIndexEntry = 0
-    /// nil: not known yet. Its timestamp is `.none` in a segment without timestamps.
+    /// nil until it is known. Its timestamp is `.none` in a segment without timestamps.
     private(set) var latest: TimeMark?
-    /// What is known of the records' times beside `latest`, which goes by the batches' headers.
+    /// Whether `latest`, which comes from the batch headers, can be trusted.
     var recordTimes: RecordTimes
     /// The first batch's time, from which the segment's age counts.
     private(set) var firstTimestamp: Timestamp?
     /// The `.log` file has changed since the last sync.
     private var needsSync = false
-    /// Used since housekeeping last looked.
+    /// The segment has been used since the last housekeeping.
     private(set) var wasTouched = true
     var trusted: TrustedRanges
 
-    /// A segment whose files are there; the transaction index only where `isTransactional`.
+    /// A segment whose files exist. It has a transaction index if `isTransactional`.
     init(
         baseOffset: Offset, directory: String, suffix: String = "", size: Int,
         isTransactional: Bool = false, recordTimes: RecordTimes, created: Timestamp, jitter: Int64
@@ -63,7 +65,7 @@ struct Segment: Sendable {
         if size == 0 { latest = TimeMark(timestamp: .none, offset: baseOffset) }
     }
 
-    /// Makes an empty segment; whatever files had its names are emptied.
+    /// Creates an empty segment, and replaces any files that have its names.
     init(
         creatingAt baseOffset: Offset, directory: String, suffix: String = "", created: Timestamp,
         jitter: Int64, files: any FileSystem
@@ -94,7 +96,7 @@ struct Segment: Sendable {
         directory + "/" + LogFileName.name(baseOffset, kind) + suffix
     }
 
-    /// Where its files are, or would be.
+    /// The paths of its files, whether they exist or not.
     var paths: [String] {
         LogFileName.Kind.allCases.filter { $0 != .snapshot }.map(path)
     }
@@ -107,8 +109,8 @@ struct Segment: Sendable {
         return opened
     }
 
-    /// Lets descriptors go when nobody has used the segment since the last call. One that cleaning
-    /// is putting in place keeps them: its files' names change.
+    /// Closes the descriptors if the segment was not used since the last call. A cleaned segment keeps
+    /// them until its files have their final names.
     mutating func closeIfIdle(_ files: any FileSystem) throws(FileError) {
         if !suffix.isEmpty { return }
         if wasTouched {
@@ -127,8 +129,8 @@ struct Segment: Sendable {
 
     // MARK: Appending
 
-    /// Writes batches after the last one. After a throw the file may be longer than `size`;
-    /// the caller cuts it with `restoreSize`.
+    /// Appends batches. After an error the file may be longer than `size`, and the caller must call
+    /// `restoreSize`.
     mutating func write(_ bytes: Bytes, _ files: any FileSystem) throws(FileError) {
         let end = size
         needsSync = true
@@ -144,17 +146,17 @@ struct Segment: Sendable {
         size = chunks.reduce(end) { $0 + $1.count }
     }
 
-    /// Cuts off what a failed `write` left.
+    /// Truncates what a failed `write` has left.
     ///
-    /// - Parameter isSynced: the cut is on disk on return. Needed where whole batches may be left:
-    ///   after a crash they could follow on those that take their place.
+    /// - Parameter isSynced: syncs the truncation. That is needed if whole batches may have been left,
+    ///   because a crash could bring them back after the ones that replace them.
     mutating func restoreSize(_ files: any FileSystem, isSynced: Bool) throws(FileError) {
         let file = try opened(files)
         try file.truncate(to: size)
         if isSynced { try file.synchronize() }
     }
 
-    /// Takes note of a batch that lies at `position`: greatest timestamp, index entries.
+    /// Updates the greatest timestamp and the indexes for the batch at `position`.
     mutating func note(
         _ header: RecordBatchHeader, at position: Int, interval: Int, _ files: any FileSystem
     ) throws(FileError) {
@@ -177,8 +179,8 @@ struct Segment: Sendable {
         bytesSinceIndexEntry += header.sizeInBytes
     }
 
-    /// Adds the greatest timestamp so far to the time index, if it is news. Before a segment is
-    /// left (roll, close), so that its last entry tells the greatest timestamp of all.
+    /// Adds the greatest timestamp to the time index, unless it is there already. It is called before a
+    /// roll or a close, so that the last entry has the segment's greatest timestamp.
     mutating func appendTimeEntry(_ files: any FileSystem) throws(FileError) {
         guard let latest, latest.timestamp > .none, let relative = relative(latest.offset) else {
             return
@@ -188,15 +190,14 @@ struct Segment: Sendable {
         timeIndex.append(entry)
     }
 
-    /// Writes index entries that wait in memory; the files of both indexes that every segment has
-    /// exist afterwards.
+    /// Writes the pending index entries. The offset index and the time index exist afterwards.
     mutating func writeIndexes(_ files: any FileSystem) throws(FileError) {
         try writeAborted(files)
         try offsetIndex.writePending(files)
         try timeIndex.writePending(files)
     }
 
-    /// An offset as the indexes hold it; nil when it lies too far from the base.
+    /// The offset relative to the base offset; nil if it does not fit in an index entry.
     func relative(_ offset: Offset) -> Int32? {
         Int32(exactly: offset.distance(from: baseOffset)).flatMap { $0 >= 0 ? $0 : nil }
     }
@@ -205,27 +206,27 @@ struct Segment: Sendable {
         if offsetIndex.pendingCount + timeIndex.pendingCount > 0 { try writeIndexes(files) }
     }
 
-    /// The last owner may have died before it had synced what it changed.
-    mutating func distrust() { needsSync = true }
+    /// Marks the segment as unsynced, because the last owner may have died before syncing it.
+    mutating func markUnsynced() { needsSync = true }
 
-    /// A file of it has changed since the last sync.
+    /// One of its files has changed since the last sync.
     var isUnsynced: Bool {
         needsSync || offsetIndex.needsSync || timeIndex.needsSync
             || transactionIndex?.needsSync ?? false
     }
 
-    /// Opens the `.log` file and makes the indexes that have no file, so that who finds the segment
-    /// need not make them again.
-    mutating func makeFiles(_ files: any FileSystem) throws(FileError) {
+    /// Opens the `.log` file and creates missing index files, so that the next opening need not rebuild
+    /// them.
+    mutating func createFiles(_ files: any FileSystem) throws(FileError) {
         _ = try opened(files)
-        try offsetIndex.makeFile(files)
-        try timeIndex.makeFile(files)
-        try transactionIndex?.makeFile(files)
+        try offsetIndex.createFile(files)
+        try timeIndex.createFile(files)
+        try transactionIndex?.createFile(files)
     }
 
-    /// The files that a sync has to reach. All files exist afterwards.
+    /// The files that have to be synced. All files of the segment exist afterwards.
     mutating func filesToSynchronize(_ files: any FileSystem) throws(FileError) -> [any File] {
-        try makeFiles(files)
+        try createFiles(files)
         var changed = [try opened(files).holding()]
         for file in [
             try offsetIndex.fileToSynchronize(files), try timeIndex.fileToSynchronize(files),
@@ -236,7 +237,7 @@ struct Segment: Sendable {
         return changed
     }
 
-    /// The files that had to be synced are about to be.
+    /// Call this just before the files from `filesToSynchronize` are synced.
     mutating func noteSync() {
         needsSync = false
         file?.noteSynchronization()
@@ -247,14 +248,14 @@ struct Segment: Sendable {
 
     // MARK: Bookkeeping for those who scan
 
-    /// Starts the bookkeeping again from a known point, before batches from there on are noted.
+    /// Resets the state that `note` keeps, before a scan notes batches from a known position on.
     mutating func resetMarks(latest: TimeMark?, bytesSinceIndexEntry: Int) {
         self.latest = latest
         self.bytesSinceIndexEntry = bytesSinceIndexEntry
     }
 
-    /// Cuts the file at a batch boundary and forgets marks that may lie after it.
-    mutating func cut(to position: Int, _ files: any FileSystem) throws(FileError) {
+    /// Truncates the file at a batch boundary. The caller truncates the indexes.
+    mutating func truncate(to position: Int, _ files: any FileSystem) throws(FileError) {
         precondition((0...size).contains(position), "a segment is truncated outside its bounds")
         needsSync = true
         trusted.forget(position..<Int.max)

@@ -1,19 +1,19 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// A part of a segment as it was at one moment, to be read without the log's lock. What lies in it may
-/// have been cut or cleaned away since.
+/// A part of a segment at one moment, for reading without the log's lock. Its records may have been
+/// truncated or cleaned since.
 struct SegmentPart: Sendable {
-    /// Where a batch begins, or is to begin.
+    /// A batch boundary.
     struct Place: Sendable, Equatable {
         let position: Int
-        /// The batches before it end here: its records have this offset or later ones.
+        /// The end offset of the batches before it. The next batch starts at or after this.
         let offset: Offset
     }
 
-    /// What reading the part again has shown.
+    /// The result of a check.
     enum Finding: Sendable, Equatable {
-        /// Every batch up to the place is what was written.
+        /// Every batch before the place is intact.
         case sound(Place)
         case damage(Place, reason: String)
 
@@ -30,30 +30,29 @@ struct SegmentPart: Sendable {
         case damaged(String)
     }
 
-    /// Read in one piece.
+    /// The range of sizes for one read.
     private static let chunkBytes = 65_536...(1 << 20)
 
     let context: DirectoryContext
     let file: any File
-    /// Whole batches reach up to here.
+    /// The end of the segment's whole batches.
     let size: Int
-    /// All offsets of the segment lie below.
+    /// All offsets of the segment are below this.
     let end: Offset
     /// At or before the batch that holds `target`.
     var start: Place
-    /// Batches from this offset on are to be read.
+    /// Batches are verified from this offset on.
     let target: Offset
-    /// Those of the log. No checksum covers the epoch in a batch.
+    /// The log's leader epochs. No checksum covers the epoch in a batch.
     var epochs = LeaderEpochs()
 
-    /// Compares batches with their checksums, and their offsets with those of their neighbours: about
-    /// `byteCount` bytes of them.
+    /// Verifies the checksums of about `byteCount` bytes of batches, and that their offsets ascend.
     func check(byteCount: Int) -> Finding {
         var (place, previous) = (start, start)
         var limit = Int.max
         while place.position < min(size, limit) {
             let chunkStart = place.position
-            // A sector that cannot be read is damage, too: the batch that it is in is found below.
+            // An unreadable sector is damage too. The code below finds the batch that it is in.
             let piece = min(
                 max(byteCount, Self.chunkBytes.lowerBound), Self.chunkBytes.upperBound)
             let wanted = min(
@@ -61,7 +60,7 @@ struct SegmentPart: Sendable {
             var batches = RecordBatches((try? file.read(count: wanted, at: chunkStart)) ?? .empty)
             do throws(BatchError) {
                 while let batch = try batches.next() {
-                    // No checksum covers a base offset, and the one before may be the wrong one.
+                    // No checksum covers a base offset, so the previous batch may be the damaged one.
                     guard follows(batch.header, place) else {
                         return .damage(previous, reason: "offsets do not ascend")
                     }
@@ -80,9 +79,9 @@ struct SegmentPart: Sendable {
                 return .damage(place, reason: "\(error)")
             }
             if place.position > chunkStart { continue }
-            // It is longer than the chunk, or its length is wrong.
+            // The batch is longer than the chunk, or its length is damaged.
             if isOutOfOrder(place) { return .damage(previous, reason: "offsets do not ascend") }
-            switch judge(place) {
+            switch validate(place) {
             case .damaged(let reason): return .damage(place, reason: reason)
             case .sound(let header):
                 if header.lastOffset >= target { limit = min(limit, place.position + byteCount) }
@@ -96,8 +95,8 @@ struct SegmentPart: Sendable {
         return .sound(place.position < size ? place : Place(position: size, offset: end))
     }
 
-    /// How many bytes of another replica's batches belong at a damaged place: up to where a sound batch
-    /// of this segment follows, or the segment ends. nil where they do not fit in.
+    /// How many bytes of another replica's batches belong at a damaged place. They must end at an
+    /// intact batch of this segment, or at its end. nil if they do not fit.
     func fit(_ batches: Bytes, at damaged: Place) -> Int? {
         var others = RecordBatches(batches)
         var place = damaged
@@ -107,9 +106,9 @@ struct SegmentPart: Sendable {
             else { return nil }
             place = Place(
                 position: damaged.position + others.position, offset: batch.header.nextOffset)
-            guard case .sound(let following) = judge(place) else { continue }
-            // Logs that were compacted at other times have other batches here, maybe of the same length:
-            // only where both go on alike are these the ones that belong here.
+            guard case .sound(let following) = validate(place) else { continue }
+            // A replica that was compacted at another time may have other batches of the same length.
+            // So also require that both logs continue at the same offset.
             var rest = others
             let next = try? rest.next()
             if following.baseOffset == next?.header.baseOffset ?? place.offset {
@@ -122,7 +121,7 @@ struct SegmentPart: Sendable {
     /// The end of the batch at a place, if it is sound and begins exactly where the one before it ends.
     /// Its base offset cannot have risen then.
     func endOfContiguousBatch(at place: Place) -> Int? {
-        guard place.position > start.position, case .sound(let header) = judge(place),
+        guard place.position > start.position, case .sound(let header) = validate(place),
             header.baseOffset == place.offset
         else { return nil }
         return place.position + header.sizeInBytes
@@ -132,7 +131,7 @@ struct SegmentPart: Sendable {
         header.baseOffset >= place.offset && header.lastOffset < end
     }
 
-    /// Whether a batch begins at the place whose offsets do not belong there.
+    /// Whether the batch at `place` has offsets that do not belong there.
     private func isOutOfOrder(_ place: Place) -> Bool {
         var scanner = BatchScanner(
             file: file, from: place.position, to: size, firstChunk: RecordBatchHeader.size)
@@ -140,7 +139,7 @@ struct SegmentPart: Sendable {
         return !follows(header, place)
     }
 
-    /// nil where the epoch is right, or nobody knows.
+    /// nil if the epoch is right or unknown.
     private func wrongEpoch(_ header: RecordBatchHeader) -> String? {
         let (found, known) = (header.partitionLeaderEpoch, epochs.epoch(of: header.baseOffset))
         if found == known || found == .none || known == .none || header.recordCount == 0 {
@@ -149,8 +148,8 @@ struct SegmentPart: Sendable {
         return "leader epoch \(found), \(known) expected"
     }
 
-    /// Reads one batch, in pieces, so that a length that lies costs no memory.
-    private func judge(_ place: Place) -> Judgement {
+    /// Verifies one batch in chunks, so that a damaged length costs no memory.
+    private func validate(_ place: Place) -> Judgement {
         do throws(FileError) {
             var scanner = BatchScanner(
                 file: file, from: place.position, to: size, firstChunk: RecordBatchHeader.size)

@@ -4,16 +4,17 @@ internal import Synchronization
 /// Disk blocks reserved ahead of a segment that grows fast. Writes to them cost the kernel less.
 ///
 /// States: *watching* the growth; *holding* a share of the directory's allowance; *released*.
-/// Inputs: the segment has grown by a step; the release. A step that comes soon after the last one
-/// has a background thread reserve blocks. The file's size never changes by that.
+/// Inputs: the segment has grown by a step; the release.
+/// Effect: if a step follows the last one quickly, a background thread reserves blocks. That never
+/// changes the file's size.
 ///
-/// Bound: the shares of one directory are at most 1 % of its free disk.
+/// Bound: the shares of one directory are at most 1 % of its free space.
 final class SpaceAhead: Sendable {
     /// Bytes of growth between two reservations.
     static let step = 8 << 20
     /// Bytes that are reserved beyond the segment's end.
     static let share = 2 * step
-    /// A slower step is not worth it.
+    /// Nothing is reserved if a step takes longer than this.
     private static let stepMilliseconds: Int64 = 5000
 
     private enum State { case watching, holding, released }
@@ -31,7 +32,7 @@ final class SpaceAhead: Sendable {
         lastStep = Guarded(context.world.clock.monotonic())
     }
 
-    /// The blocks of a deleted segment go with its file.
+    /// The file system frees the blocks of a deleted segment with its file.
     deinit { _ = returnShare() }
 
     /// Whether the next step is overdue.
@@ -49,7 +50,7 @@ final class SpaceAhead: Sendable {
         }
     }
 
-    /// Frees the blocks, and reserves no more. Nobody may write to the segment meanwhile.
+    /// Frees the blocks, and stops reserving. The segment must not be written meanwhile.
     func release() {
         if returnShare() { file.releaseReserved() }
     }
@@ -68,7 +69,7 @@ final class SpaceAhead: Sendable {
         }
     }
 
-    /// Returns whether it had one.
+    /// Returns whether it held a share.
     private func returnShare() -> Bool {
         guard state.withLock({ exchange(&$0, with: .released) }) == .holding else { return false }
         context.reservedBytes.subtract(Self.share, ordering: .relaxed)

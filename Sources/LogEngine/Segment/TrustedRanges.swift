@@ -20,8 +20,8 @@ struct TrustedRanges: Sendable {
     }
 
     private static let limit = 32
-    /// In milliseconds, as the following. Bounds how long a page that another reader brought back from
-    /// the disk can pass for the original.
+    /// In milliseconds, like the following. It limits how long a page that was evicted and read again
+    /// can count as the original.
     private static let lifetime: Int64 = 600_000
     /// Appends and probes this recent need no probe, so readers at the log's end make no system call.
     private static let moment: Int64 = 50

@@ -203,8 +203,8 @@ package final class ReplicaMoves: Sendable {
         let copy: Log
         let truncations: Int
         do throws(LogError) {
-            truncations = try source.cutCount
-            copy = try move.target.makeCopy(
+            truncations = try source.truncationCount
+            copy = try move.target.createCopy(
                 LogDirectory.NewLog(
                     partition: move.partition.id, topicID: move.partition.topicID,
                     configuration: source.configuration))
@@ -216,7 +216,8 @@ package final class ReplicaMoves: Sendable {
             if failure != nil { move.target.discard(copy) }
             shown.withLock { $0.future = nil }
             // After a truncation, the source may lack the next batch, or have one that overlaps the copy.
-            if case .failed = failure, let count = try? source.cutCount, count != truncations {
+            if case .failed = failure, let count = try? source.truncationCount, count != truncations
+            {
                 return done(.truncated)
             }
             done(failure)
@@ -261,7 +262,7 @@ package final class ReplicaMoves: Sendable {
         _ copy: Log, of source: Log, after truncations: Int, _ move: Move
     ) throws(Failure) -> Log {
         try fill(copy, from: source, move)
-        let count = try Self.attempt { () throws(LogError) in try source.cutCount }
+        let count = try Self.attempt { () throws(LogError) in try source.truncationCount }
         guard count == truncations else { throw .truncated }
         let log = try Self.attempt { () throws(LogError) in
             let (end, copied) = (try source.logEndOffset, try copy.logEndOffset)

@@ -74,7 +74,7 @@ package final class Storage: Sendable {
     package var lastBrokerEpoch: BrokerEpoch {
         let epochs = Set(directories.map(\.report.brokerEpoch))
         guard unusableDirectories.isEmpty, !hasLoss, epochs.count == 1, let epoch = epochs.first,
-            directories.allSatisfy({ $0.lives.contains(epoch, incarnation) })
+            directories.allSatisfy({ $0.intactIncarnations.contains(epoch, incarnation) })
         else { return .none }
         return epoch
     }
@@ -83,7 +83,7 @@ package final class Storage: Sendable {
     ///
     /// - Parameter lives: what a log directory says of that.
     package func hasAll(
-        of life: BrokerImage, by lives: (LogDirectory) -> UnbrokenLives = \.lives
+        of life: BrokerImage, by lives: (LogDirectory) -> IntactIncarnations = \.lives
     ) -> Bool {
         unusableDirectories.isEmpty
             && directories.allSatisfy { lives($0).contains(life.epoch, life.incarnationID) }

@@ -17,7 +17,7 @@ extension Storage {
     func recoverTransactions(_ image: MetadataImage, _ configuration: BrokerConfiguration) {
         // A process that is killed in the middle of a write must not have every producer fenced.
         guard let life = image.broker(configuration.nodeID),
-            !hasAll(of: life, by: \.likelyLives),
+            !hasAll(of: life, by: \.likelyIntactIncarnations),
             image.topic(named: CoordinatorTopic.transactions) != nil,
             image.settings(of: configuration).recoversTransactions(in: image)
         else { return }

@@ -1,47 +1,48 @@
 package import ApusPrimitives
 
-/// Which lives of a broker left a log directory with all that they had written there.
+/// The broker incarnations whose writes are all still in a log directory.
 ///
-/// Those are the ones that stopped cleanly, and those whose process died while its machine went on: what
-/// was written is in the machine's memory, synced or not. Such a broker comes back with every record that it
-/// ever acknowledged, and may lead (KIP-966).
+/// These are the ones that stopped cleanly, and those whose process died while the machine kept
+/// running, because the page cache then holds their writes. Such a broker comes back with every record
+/// that it acknowledged, and may lead (KIP-966).
 ///
-/// A life is noted before it can be registered, so that no end comes too early to be known. The file is not
-/// synced: after the machine's next start nobody believes it.
-package struct UnbrokenLives: Sendable {
+/// An incarnation is recorded before it registers. The file is not synced, because it is ignored after
+/// the machine has restarted.
+package struct IntactIncarnations: Sendable {
     static let fileName = "apus-lives"
-    /// Lives that ended before they were registered add up.
+    /// Incarnations that die before they register would otherwise accumulate.
     private static let limit = 16
 
-    /// The life that stopped cleanly last.
+    /// The broker epoch at the last clean shutdown.
     private var epoch: BrokerEpoch
     private var incarnations: [UUID128]
 
-    /// After a loss: none.
-    static let none = UnbrokenLives(epoch: .none, incarnations: [])
+    /// For a directory that has lost records.
+    static let none = IntactIncarnations(epoch: .none, incarnations: [])
 
     package func contains(_ epoch: BrokerEpoch, _ incarnation: UUID128) -> Bool {
         epoch != .none && epoch == self.epoch || incarnations.contains(incarnation)
     }
 
-    /// - Parameter epoch: of the life that has just stopped cleanly; none after another end.
+    /// - Parameter epoch: the broker epoch in the clean-shutdown marker; `.none` without a marker.
     static func read(
         in directory: String, after epoch: BrokerEpoch, _ files: any FileSystem
-    ) -> UnbrokenLives {
-        var lives = UnbrokenLives(epoch: epoch, incarnations: [])
+    ) -> IntactIncarnations {
+        var intactIncarnations = IntactIncarnations(epoch: epoch, incarnations: [])
         guard let machine = files.machineLife,
             let text = try? files.readAll(directory + "/" + fileName, limit: 4096).text
-        else { return lives }
+        else { return intactIncarnations }
         let words = text.split(whereSeparator: \.isWhitespace)
         guard words.count >= 2, words[0] == machine, let last = Int64(words[1]) else {
-            return lives
+            return intactIncarnations
         }
-        if epoch == .none { lives.epoch = BrokerEpoch(last) }
-        lives.incarnations = words.dropFirst(2).compactMap { UUID128($0) }
-        return lives
+        if epoch == .none { intactIncarnations.epoch = BrokerEpoch(last) }
+        intactIncarnations.incarnations = words.dropFirst(2).compactMap { UUID128($0) }
+        return intactIncarnations
     }
 
-    /// Notes one more, which begins. Where that fails it passes for one that lost something.
+    /// Records a new incarnation. If the write fails, the next start treats it as one that lost
+    /// records.
     func adding(_ incarnation: UUID128, in directory: String, _ files: any FileSystem) {
         guard let machine = files.machineLife else { return }
         let all = (incarnations + [incarnation]).suffix(Self.limit)
