@@ -79,12 +79,8 @@ final class StoreLog: Sendable {
 
     // MARK: Writing
 
-    /// The last leader epoch, if a broker has written to the log. Epochs must never decrease.
-    private var epoch: LeaderEpoch {
-        get throws(LogError) { try log.latestEpoch ?? .zero }
-    }
-
-    /// Appends batches, and returns the offsets of their records.
+    /// Appends batches, and returns the offsets of their records. If a broker has written to the log, they get
+    /// its last leader epoch, because epochs must never decrease.
     ///
     /// - Parameters:
     ///   - expected: the offset that the first record must get.
@@ -93,8 +89,9 @@ final class StoreLog: Sendable {
         _ batches: Bytes, expected: Int64?, isYielding: Bool
     ) throws(LogError) -> Range<Int64> {
         let result = try log.append(
-            batches, leaderEpoch: epoch, now: log.context.world.clock.wall(),
-            expectedEnd: expected.map { Offset($0) }, yieldingTo: isYielding ? .embeddedStore : nil)
+            batches, leaderEpoch: .zero, now: log.context.world.clock.wall(),
+            expectedEnd: expected.map { Offset($0) }, yieldingTo: isYielding ? .embeddedStore : nil,
+            keepsLatestEpoch: true)
         followers.wake()
         return result.firstOffset.rawValue..<result.lastOffset.rawValue + 1
     }
@@ -112,6 +109,6 @@ final class StoreLog: Sendable {
         } catch {
             throw .invalidBatch(.compression(error))
         }
-        try log.append(marker, leaderEpoch: epoch, now: now)
+        try log.append(marker, leaderEpoch: .zero, now: now, keepsLatestEpoch: true)
     }
 }

@@ -41,6 +41,7 @@ final class TransactionGate: Sendable {
     }
 
     /// Returns when no markers are being written.
+    @inline(__always)
     func awaitEnds() {
         if isEnding.load(ordering: .sequentiallyConsistent) { ends.withLock { _ in } }
     }

@@ -103,7 +103,10 @@ extension PartitionCore {
     private func decode(
         _ batch: RecordBatch, _ maxRecords: Int, _ room: inout Int, into chunk: inout Chunk
     ) throws(BatchError) {
-        var records = try batch.records(decompressionLimit: log.configuration.decompressionLimit)
+        // The limit is behind the log's lock, and only a compressed batch needs it.
+        let isCompressed = batch.header.compression != .none
+        var records = try batch.records(
+            decompressionLimit: isCompressed ? log.configuration.decompressionLimit : .max)
         room -= records.bytesLeft
         let wanted = min(Int(batch.header.recordCount), maxRecords - chunk.records.count)
         // No more than there can be: the count in a header is a promise only.

@@ -126,6 +126,7 @@ private final class FileSlot: @unchecked Sendable {
     var place: Int?
 
     /// The open file, which then counts as used.
+    @inline(__always)
     var file: (any File)? {
         state.withLock { state in
             state.wasUsed = true

@@ -17,13 +17,15 @@ extension Log {
     ///   - expectedEnd: the offset that the first record must get; nil for any.
     ///   - producer: the append throws `transactionUnderWay` while this producer has an open
     ///     transaction here, or while the end is held (`holdEnd`).
+    ///   - keepsLatestEpoch: `leaderEpoch` is used only if the log has no epoch yet.
     ///   - flushDuty: `.caller` for an event loop, which must not wait for a sync.
     /// - Throws: an error that rejects the batches, such as `outOfOrderSequence`; `io` for a full disk;
     ///   `offline`. Nothing has changed then, unless the error comes from a flush for `flushMessages`.
     @discardableResult
     package func append(
         _ batches: Bytes, leaderEpoch: LeaderEpoch, now: Timestamp, expectedEnd: Offset? = nil,
-        yieldingTo producer: ProducerID? = nil, flushDuty: FlushDuty = .append
+        yieldingTo producer: ProducerID? = nil, keepsLatestEpoch: Bool = false,
+        flushDuty: FlushDuty = .append
     ) throws(LogError) -> AppendResult {
         var result = try withContents(appending: true) {
             (contents, configuration) throws(LogError) in
@@ -36,8 +38,9 @@ extension Log {
             if let expectedEnd, expectedEnd != contents.endOffset {
                 throw .unexpectedEndOffset(expected: expectedEnd, actual: contents.endOffset)
             }
+            let epoch = keepsLatestEpoch ? contents.epochs.latest ?? leaderEpoch : leaderEpoch
             var result = try contents.append(
-                batches, leaderEpoch: leaderEpoch, now: now, configuration)
+                batches, leaderEpoch: epoch, now: now, configuration)
             result.isFlushDue = contents.isFlushDue(after: result, configuration)
             return result
         }
