@@ -76,25 +76,23 @@ package final class LogDirectory: Sendable {
 
     // MARK: Opening
 
-    /// Takes hold of the directory, made when missing, and finds its logs.
+    /// Locks the directory, creating it if it is missing, and finds its logs.
     ///
-    /// After a crash every log is recovered before this returns, on all processors, which takes as
-    /// long as reading what had not been flushed. A log with damage in what had been flushed stays
-    /// as it is and throws `corrupt` at every call; the others are usable.
+    /// After a crash it recovers every log before it returns, on all processors. That takes as long as
+    /// reading the unflushed records. A log whose flushed records are damaged is left unchanged, and
+    /// throws `corrupt` at every call. The other logs are usable.
     ///
-    /// Small files that are damaged keep nothing from being opened: what they said is found out
-    /// from the logs, as far as these know it, and a line in the log says what is lost.
+    /// A damaged checkpoint or metadata file does not fail the opening. It is rebuilt from the logs as far
+    /// as possible, and a warning says what is lost.
     ///
     /// - Parameters:
-    ///   - openFiles: how many files may have a descriptor at a time; a quarter of what the process
-    ///     may have if not given.
-    ///   - producerBytes: memory for what all logs remember of producers.
+    ///   - defaults: the settings of logs until they are claimed (`Log.isClaimed`).
+    ///   - openFiles: how many files may be open at a time; by default a quarter of the process's limit.
+    ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
-    ///   - defaults: what logs are opened with until somebody claims them (`Log.isClaimed`).
-    ///   - configuration: a topic's settings, where the caller knows them: they claim its logs.
-    ///   - progress: called while logs are recovered, from several threads, one at a time.
-    /// - Throws: `lockedByAnotherProcess`; `directoryOfPartition`; `io`; `offline`; `corrupt` for a
-    ///   backup that is not whole.
+    ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
+    ///   - progress: called during recovery, from several threads but one at a time.
+    /// - Throws: `lockedByAnotherProcess`, `directoryOfPartition`, `io`, `offline`, and what a hook throws.
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max, hooks: Hooks = Hooks(),

@@ -83,7 +83,7 @@ package final class Storage: Sendable {
     ///
     /// - Parameter lives: what a log directory says of that.
     package func hasAll(
-        of life: BrokerImage, by lives: (LogDirectory) -> IntactIncarnations = \.lives
+        of life: BrokerImage, by lives: (LogDirectory) -> IntactIncarnations = \.intactIncarnations
     ) -> Bool {
         unusableDirectories.isEmpty
             && directories.allSatisfy { lives($0).contains(life.epoch, life.incarnationID) }

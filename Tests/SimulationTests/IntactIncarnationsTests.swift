@@ -4,7 +4,7 @@ import ApusSimulation
 import Testing
 
 @Suite("Which lives of a broker left a log directory with all that they had written")
-struct UnbrokenLivesTests {
+struct IntactIncarnationsTests {
     private let first = UUID128(high: 1, low: 1)
     private let second = UUID128(high: 2, low: 2)
 
@@ -42,7 +42,7 @@ struct UnbrokenLivesTests {
         directory.begin(first)
         try directory.close(brokerEpoch: BrokerEpoch(42))
         let state = try end(of: second, on: disk.state.after(.nothing))
-        #expect(try open(state).0.lives.contains(BrokerEpoch(42), first))
+        #expect(try open(state).0.intactIncarnations.contains(BrokerEpoch(42), first))
     }
 
     @Test("a directory that went offline may have lost something, though the machine goes on")
@@ -55,6 +55,7 @@ struct UnbrokenLivesTests {
             log, topicID: first, configuration: LogConfiguration())
         #expect(directory.isOffline)
         disk.faults = DiskFaults()
-        #expect(try !open(disk.state.after(.processDeath)).0.lives.contains(.none, first))
+        #expect(
+            try !open(disk.state.after(.processDeath)).0.intactIncarnations.contains(.none, first))
     }
 }
