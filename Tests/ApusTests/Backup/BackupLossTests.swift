@@ -44,7 +44,7 @@ internal import Testing
                 timestamp: cluster.clock.wall(), key: nil,
                 value: Bytes(String(repeating: "x", count: 1_100_000)))
             _ = try await cluster.produce(
-                builder.build(), to: TopicPartition(topic: "a", partition: PartitionIndex(0)))
+                [builder.build()], to: TopicPartition(topic: "a", partition: PartitionIndex(0)))
         }
         await source("config set --topic a segment.bytes=1048576")
         await source("backup \(path)")
