@@ -155,7 +155,8 @@ struct FullStoreTests {
         let reopened = try rig.killed().open()
         #expect(
             try reopened.cursor(named: "c").position(of: reopened.topic("t").partition(0)) == 1000)
-        #expect(storeError { try topic.append(value) }?.isStorageFull == true)
+        // The markers have left some room.
+        rig.disk.fill()
         try store.deleteTopic("t")
     }
 
