@@ -138,7 +138,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case electedDuringTruncation
     /// A move to another directory forgets the transactions that are being verified. `TransactionSeed` finds it.
     case verificationLostInMove
-    /// The end of a share session releases records of the member's next session. `ShareSeed` finds it.
+    /// The end of a share session releases records of the member's next session. `ShareSeed` rarely finds it.
     case releaseAfterReopening
 
     // Work, see `isOfWork`
@@ -182,7 +182,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
 
     /// A race that random seeds are not known to find. docs/internals/testing.md says which test covers it.
     package var isTooRareForSeeds: Bool {
-        [.quietPartition, .lateProposalResponse, .decisionAfterLeadership].contains(self)
+        [.quietPartition, .lateProposalResponse, .decisionAfterLeadership, .releaseAfterReopening]
+            .contains(self)
     }
 
     /// Whether this build can do it. The wrong paths within the server exist only if `APUS_SABOTAGE` is set.

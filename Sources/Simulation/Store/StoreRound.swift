@@ -223,7 +223,12 @@ package final class StoreRound: @unchecked Sendable {
         guard interruptionsLeft > 0, !disk.isOff, random.chance(chance) else { return }
         interruptionsLeft -= 1
         note("(meanwhile")
-        do { try uninterrupted(body) } catch { failure = failure ?? error }
+        do {
+            // It stands for another thread or process, which holds none of this one's locks.
+            try HeldLocks.asAnotherThread { try uninterrupted(body) }
+        } catch {
+            failure = failure ?? error
+        }
         note(")")
     }
 
