@@ -29,7 +29,7 @@ struct CostsScenario: Scenario {
             case .fetch: [23_200, 14, 1530]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
-            case .append: [6480, 2.1, 240]
+            case .append: [6660, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
             case .read: [7360, 5.1, 8800]
             }
