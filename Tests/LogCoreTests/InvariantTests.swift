@@ -76,6 +76,24 @@ struct InvariantTests {
         }
     }
 
+    @Test("a truncation is refused where a batch overlaps the one before it")
+    func overlapAtTruncation() throws {
+        let size = try batch(["x", "y"]).count
+        let scene = try Scene { $0.segmentBytes = 2 * size }
+        scene.directory.expectDamage()
+        let (first, written) = try scene.create()
+        for _ in 0..<3 { try written.append("x", "y") }
+        try first.close()
+        let name = LogFileName.name(Offset(0), .log)
+        let bytes = try scene.content(name)
+        bytes.overwrite(Int64(1), at: size)
+        try scene.write(bytes, to: name)
+        let (directory, log) = try scene.reopen()
+        let error = try #require(throws: LogError.self) { try log.truncate(to: Offset(2)) }
+        guard case .corrupt = error else { throw error }
+        #expect(!directory.isOffline)
+    }
+
     @Test("a follower's segment after a gap stays the last one if its first append finds no room")
     func gapOnFullDisk() throws {
         let scene = try Scene { $0.cleanup = .compact }
