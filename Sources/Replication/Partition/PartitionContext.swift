@@ -16,7 +16,8 @@ final class PartitionContext: Sendable {
     let life: @Sendable (BrokerID) -> BrokerIncarnation?
     /// Has the partition's `openProposal` sent to the controller.
     let propose: @Sendable (Partition) -> Void
-    /// Sends a request to the controller in this broker's name. The completion gets nil if there is no response.
+    /// Sends a request to the controller on behalf of this broker. The completion gets nil if
+    /// there is no response.
     let alterPartition: AlterPartition
     /// Tells the operator of lost records.
     let warn: @Sendable (String) -> Void

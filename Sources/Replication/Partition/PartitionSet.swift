@@ -129,8 +129,8 @@ package final class PartitionSet: Sendable {
     /// Ends fetching, proposals, reports and moves. The network may be shut down after `done`.
     package func stop(_ done: @escaping @Sendable () -> Void = {}) { control.stop(done) }
 
-    /// Tries again to open or make the logs that could not be, as on a disk that was full, and makes those
-    /// anew that are damaged or have gaps, where others have the records. Returns whether there were any.
+    /// Retries the logs that failed to open or to be created, as on a full disk. Replaces those that are
+    /// damaged or have gaps, if other replicas have the records. Returns whether there were any.
     func retry() -> Bool {
         let isRenewed = renewDamaged()
         return reopen() || isRenewed
