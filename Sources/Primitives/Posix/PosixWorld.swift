@@ -48,10 +48,14 @@ public struct StandardErrorLog: LogSink {
     }
 
     public func showProgress(_ line: String) {
-        if isWatched { put(Self.clear + line.printable) }
+        if isWatched { put(progressText(line)) }
     }
 
-    public func write(_ level: LogLevel, _ line: String) {
+    public func write(_ level: LogLevel, _ line: String) { put(text(level, line)) }
+
+    func progressText(_ line: String) -> String { Self.clear + line.printable }
+
+    func text(_ level: LogLevel, _ line: String) -> String {
         var seconds = time(nil)
         var parts = unsafe tm()
         unsafe gmtime_r(&seconds, &parts)
@@ -59,7 +63,7 @@ public struct StandardErrorLog: LogSink {
         let date = unsafe "\(parts.tm_year + 1900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
         let hour = unsafe "\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))"
         let stamp = "\(date)T\(hour)Z"
-        put("\(isWatched ? Self.clear : "")\(stamp) \(level) \(line.printable)\n")
+        return "\(isWatched ? Self.clear : "")\(stamp) \(level) \(line.printable)\n"
     }
 
     private func put(_ text: String) {

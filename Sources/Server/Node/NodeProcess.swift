@@ -59,7 +59,15 @@ package enum NodeProcess {
         _ warnings: [String], in container: Container?, since started: MonotonicTime
     ) -> Int32 {
         let signals = StopSignals()
-        let world = World.posix(log: StandardErrorLog(minimum: .info))
+        let log: QueuedLog
+        do throws(PosixThread.Refused) {
+            log = try QueuedLog(StandardErrorLog(minimum: .info))
+        } catch {
+            report("cannot start a thread: \(error.reason)", daemon)
+            return 1
+        }
+        defer { log.flush() }
+        let world = World.posix(log: log)
         for warning in warnings { world.log(.warn, warning) }
         let failure = Guarded<String?>(nil)
         let isStarted = Atomic<Bool>(false)
@@ -70,7 +78,10 @@ package enum NodeProcess {
             // served nobody, so it just ends.
             try PosixThread(name: "signals") {
                 signals.wait()
-                if !isStarted.load(ordering: .acquiring) { PosixProcess.exitImmediately(1) }
+                if !isStarted.load(ordering: .acquiring) {
+                    log.flush()
+                    PosixProcess.exitImmediately(1)
+                }
                 stop.wake()
             }.detach()
             let configuration = try container?.prepare(configuration, world) ?? configuration
@@ -78,6 +89,7 @@ package enum NodeProcess {
             if let bytes = launcher.memoryBytes { PosixProcess.keepHeapSmall(within: bytes) }
             let node = try launcher.start(in: world) { reason in
                 if !isStarted.load(ordering: .acquiring) {
+                    log.flush()
                     report(reason, daemon)
                     PosixProcess.exitImmediately(1)
                 }
@@ -91,7 +103,9 @@ package enum NodeProcess {
             let ready =
                 "ready \(addresses) node.id=\(node.nodeID) cluster.id=\(node.clusterID.printable) "
                 + "in \(elapsed) ms\n"
-            PosixProcess.write(container?.announce(ready, world) ?? ready, to: .output)
+            let announcement = container?.announce(ready, world) ?? ready
+            log.flush()
+            PosixProcess.write(announcement, to: .output)
             world.log(
                 .info,
                 "\(daemon) \(Release.version) listens on \(addresses), with its data in "
@@ -107,6 +121,7 @@ package enum NodeProcess {
                 .info, isClean ? "stopped cleanly" : "stopped; the next start checks the logs")
             return isClean ? 0 : 1
         } catch {
+            log.flush()
             report("\(error)", daemon)
             return 1
         }
