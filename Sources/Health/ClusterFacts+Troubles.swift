@@ -6,6 +6,24 @@ extension ClusterFacts {
     var troubleFindings: [Finding] {
         troubles.sorted { $0.broker < $1.broker }.flatMap { broker, all in
             all.compactMap { $0.finding(of: broker) } + replicaFindings(all, of: broker)
+        } + linkFindings
+    }
+
+    /// Blames the broker that several cannot reach, and otherwise the one that reports it.
+    private var linkFindings: [Finding] {
+        var reporters: [Int64: [BrokerID]] = [:]
+        for (broker, all) in troubles {
+            for trouble in all where trouble.kind == .unreachableBroker {
+                reporters[trouble.number, default: []].append(broker)
+            }
+        }
+        return reporters.sorted { $0.key < $1.key }.map { target, brokers in
+            let names = brokers.sorted().map { "\($0)" }.joined(separator: ", ")
+            return Finding(
+                label: "link down", subject: "Broker \(brokers.count > 1 ? "\(target)" : names)",
+                sentence:
+                    "broker\(brokers.count > 1 ? "s" : "") \(names) cannot reach broker \(target); check the "
+                    + "network, the inter-broker listener and its logins")
         }
     }
 
@@ -51,7 +69,7 @@ extension [BrokerTrouble] {
 }
 
 extension BrokerTrouble {
-    /// nil for the kinds that are reported for several partitions together.
+    /// nil for the kinds that are reported for several partitions or brokers together.
     fileprivate func finding(of broker: BrokerID) -> Finding? {
         func finding(_ severity: Finding.Severity, _ label: String, _ sentence: String) -> Finding {
             Finding(
@@ -59,7 +77,20 @@ extension BrokerTrouble {
         }
         let place = "\(name) of broker \(broker)"
         return switch kind {
-        case .incompleteReplica, .lostRecords, .underMinimum: nil
+        case .incompleteReplica, .lostRecords, .underMinimum, .unreachableBroker: nil
+        case .stalled:
+            finding(
+                .problem, "stalled",
+                "\(place) has stood still for \(number) s; check its disks, or restart it")
+        case .selfFenced:
+            finding(
+                .problem, "turns writers away",
+                "broker \(broker) sends writers elsewhere, because others may lead its partitions; its log says why"
+            )
+        case .outOfDescriptors:
+            finding(
+                .problem, "no descriptors",
+                "broker \(broker) cannot open files; raise its ulimit -n")
         case .refusedWrites:
             finding(
                 .problem, "refuses writes", "\(place) refuses writes; add space or raise its quota")

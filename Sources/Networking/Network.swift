@@ -177,6 +177,9 @@ package protocol Network: AnyObject, Sendable {
     /// connections of this one. It is shut down by itself.
     func companion(_ name: String) throws(NetworkError) -> any Network
 
+    /// Closes the connections that these listeners have accepted so far, each on its loop. From any thread.
+    func closeConnections(of listeners: Set<String>, _ reason: String)
+
     /// Runs `begin` and blocks until somebody calls what is given to it. Not on a loop.
     ///
     /// Returns false where that never happens, since the process has ended: in a simulator.

@@ -59,6 +59,8 @@ package struct ListenerOptions: Sendable {
     /// For the cluster's own nodes: connections are counted, but not limited by the number or rate of all (by
     /// those of one address they are), and take the memory they need.
     package var isUnlimited = false
+    /// Other nodes connect here, and clients elsewhere. It may use more of the descriptors (`DescriptorBudget`).
+    package var isForNodes = false
     /// Whether `0.0.0.0` leaves IPv6 to another listener with the same port.
     package var leavesIPv6 = false
 

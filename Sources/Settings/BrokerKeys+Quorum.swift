@@ -59,10 +59,19 @@ extension ConfigurationKey {
             broker.session.timeout.ms but not this. Apus only.
             """),
         .init(
+            "broker.self.fencing.enable", .boolean, default: "true", .medium,
+            """
+            A broker that is cut off from its cluster, or stalled, disconnects the writers of \
+            partitions that another broker could lead, so that they look for the new leader. With \
+            false it keeps them, as Kafka does, and what it acknowledges with acks=1 may be lost. \
+            Apus only.
+            """),
+        .init(
             "replica.lag.time.max.ms", .long, default: "30000", limit: .atLeast(1), .high,
             """
             Milliseconds after which a follower that has not caught up with its leader is removed \
-            from the ISR.
+            from the ISR. Unless it is set, one that does not fetch at all is removed after three \
+            times broker.silence.timeout.ms.
             """),
         .init(
             "auto.leader.rebalance.enable", .boolean, default: "true", .high,

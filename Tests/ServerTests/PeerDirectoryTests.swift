@@ -31,6 +31,9 @@ private final class RecordingNetwork: Network {
         try inner.bind(to: endpoint, name: name, options: options)
     }
     func shutdown(drainMilliseconds: Int64) { inner.shutdown(drainMilliseconds: drainMilliseconds) }
+    func closeConnections(of listeners: Set<String>, _ reason: String) {
+        inner.closeConnections(of: listeners, reason)
+    }
     func companion(_ name: String) throws(NetworkError) -> any Network { try inner.companion(name) }
     func wait(for begin: (@escaping @Sendable () -> Void) -> Void) -> Bool {
         inner.wait(for: begin)

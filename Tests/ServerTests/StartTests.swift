@@ -161,6 +161,9 @@ private final class RefusingNetwork: Network, @unchecked Sendable {
         inner.shutdown(drainMilliseconds: drainMilliseconds)
     }
 
+    func closeConnections(of listeners: Set<String>, _ reason: String) {
+        inner.closeConnections(of: listeners, reason)
+    }
     func companion(_ name: String) throws(NetworkError) -> any Network { try inner.companion(name) }
 
     func wait(for begin: (@escaping @Sendable () -> Void) -> Void) -> Bool {

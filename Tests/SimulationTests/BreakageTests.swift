@@ -11,6 +11,10 @@ struct BreakageTests {
     func sample(number: Int) throws {
         let cases = try BreakageCase.all(for: BreakageTarget.all[number])
         #expect(cases.count > 100)
-        for index in stride(from: number, to: cases.count, by: Self.step) { try cases[index].run() }
+        for (index, one) in cases.enumerated() {
+            // The other families have few cases, so all of them run.
+            if one.breakage is FileBreakage, index % Self.step != number { continue }
+            try one.run()
+        }
     }
 }

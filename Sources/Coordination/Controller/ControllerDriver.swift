@@ -216,7 +216,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
                 release(upTo: quorum.machine.highWatermark ?? .zero)
             } catch {
                 // The caller retries at the next controller.
-                if error.isNoSpace, quorum.resign(because: "\(error)") {
+                if error.isShortage, quorum.resign(because: "\(error)") {
                     return job.refuse(Self.notController)
                 }
                 // What the log does not take refuses this job alone, as long as the log is as it was.
@@ -284,6 +284,7 @@ package final class ControllerDriver: QuorumObserver, ControllerAccess, Sendable
             DecisionContext(
                 random: world.random, nextOffset: quorum.nextOffset,
                 isLiving: { sessions.isLiving($0, at: now) }, isHeard: heard.contains,
+                doubtful: state.silenceWatch?.doubtful ?? [],
                 otherVoters: { voters.without(own).voters.map(\.id) },
                 kraftVersion: quorum.machine.log.voters.kraftVersion,
                 unreadyVoters: { [quorum] in quorum.machine.unreadyVoters },

@@ -55,8 +55,10 @@ extension AlterPartitionRequest: NodeControllerRequest {
     package static var servedVersions: ClosedRange<Int16> { 2...versions.upperBound }
 
     package func decide(
-        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
-    ) -> Decision<AlterPartitionResponse> { machine.alterPartition(self) }
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterPartitionResponse> {
+        machine.alterPartition(self, doubtful: context.doubtful)
+    }
 }
 
 extension ControllerRegistrationRequest: NodeControllerRequest {

@@ -14,6 +14,7 @@ final class SilenceWatch {
     private let log: any LogSink
     /// The controller's newest metadata.
     private let image: () -> MetadataImage?
+    private let settled: MonotonicTime
     private var silences: BrokerSilences
 
     init(
@@ -26,6 +27,7 @@ final class SilenceWatch {
         self.log = log
         self.image = image
         loop = leadership.loop
+        settled = loop.now.adding(milliseconds: timeout)
         timer = Alarm(in: leadership)
         silences = BrokerSilences(timeout: timeout)
     }
@@ -43,6 +45,14 @@ final class SilenceWatch {
         setTimer()
     }
 
+    /// As `unheard`; none until the brokers have had time to find this controller.
+    var doubtful: Set<BrokerID> { loop.now < settled ? [] : unheard }
+
+    /// Brokers that are not fenced, and have not been heard lately.
+    private var unheard: Set<BrokerID> {
+        Set(image()?.brokers.keys.filter { isWatchable($0) && !silences.isHeard($0) } ?? [])
+    }
+
     private func isWatchable(_ id: BrokerID) -> Bool {
         guard id != ownBroker, let broker = image()?.broker(id), !broker.isFenced else {
             return false
@@ -58,7 +68,7 @@ final class SilenceWatch {
     private func check() {
         let unfenced = image()?.brokers.values.filter { !$0.isFenced }.map(\.id) ?? []
         for id in silences.takeSilent(at: loop.now, among: unfenced.count) where isWatchable(id) {
-            let doubtful = Set(unfenced.filter { isWatchable($0) && !silences.isHeard($0) })
+            let doubtful = unheard
             log(
                 .warn,
                 "broker \(id) does not respond: it leaves the in-sync sets that can do without it")

@@ -34,15 +34,15 @@ package enum MetadataLogError: Error, Sendable, CustomStringConvertible {
     /// before and goes on; nil where it is lost.
     package var refusal: Refusal? {
         switch self {
-        case .log(.io(let error)) where error.isNoSpace:
+        case .log(.io(let error)) where error.isShortage:
             Refusal(.kafkaStorageError, "\(self)")
         case .changeTooLarge: Refusal(.policyViolation, "\(self)")
         default: nil
         }
     }
 
-    var isNoSpace: Bool {
-        if case .log(let error) = self { error.isNoSpace } else { false }
+    var isShortage: Bool {
+        if case .log(.io(let error)) = self { error.isShortage } else { false }
     }
 
     package var description: String {

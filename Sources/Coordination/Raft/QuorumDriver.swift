@@ -35,7 +35,8 @@ package struct QuorumReply: Sendable {
 ///
 /// Inputs: requests of other nodes, records of the controller, and what comes back from effects. One
 /// event is handled after another, each with all its effects. What blocks runs in the background and
-/// comes back as an event. While the log is being truncated, or waits for room on a full disk, events wait.
+/// comes back as an event. While the log is being truncated, or waits for room on a full disk or for a
+/// descriptor, events wait.
 ///
 /// Members are for `loop` only, unless they are constants or their comment says otherwise.
 package final class QuorumDriver: Sendable {
@@ -137,7 +138,8 @@ package final class QuorumDriver: Sendable {
         }
     }
 
-    /// Whether the disk is full and the reserve is used up, so that this node's metadata stands still.
+    /// Whether this node's metadata stands still, because the disk is full and the reserve is used up, or because
+    /// the process has no descriptor left.
     package var isWaitingForRoom: Bool { state.stalledWrites > 0 }
 
     /// Where requests for the controller go. A node that waits for room needs it to give up its partitions.
@@ -351,7 +353,7 @@ package final class QuorumDriver: Sendable {
             do throws(FileError) {
                 try log.persist(election)
             } catch {
-                if !error.isNoSpace { throw error }
+                if !error.isShortage { throw error }
                 if !isRepeated { log.world.log(.error, "the metadata quorum waits: \(error)") }
                 return false
             }
@@ -403,7 +405,7 @@ package final class QuorumDriver: Sendable {
             default: preconditionFailure("no change of the log: \(effect)")
             }
         } catch {
-            guard error.isNoSpace else { return failed("\(error)") }
+            guard error.isShortage else { return failed("\(error)") }
             if !isRepeated { log.world.log(.error, "the metadata quorum waits: \(error)") }
             state.isPaused = true
             waitForRoom { [self] in
@@ -421,8 +423,8 @@ package final class QuorumDriver: Sendable {
             case nil: step(.flushed(id))
             // The log was truncated meanwhile. A later sync counts.
             case .offsetOutOfRange: break
-            case .io(let error)? where error.isNoSpace:
-                log.reserve.release()
+            case .io(let error)? where error.isShortage:
+                if error.isNoSpace { log.reserve.release() }
                 scope.schedule(after: Self.fullDiskPause) { [self] in flush(id) }
             case let error?: failed("metadata log: \(error)")
             }

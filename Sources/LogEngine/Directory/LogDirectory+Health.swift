@@ -18,14 +18,20 @@ extension LogDirectory {
     }
 
     /// Writes and syncs a small file. Blocks for as long as the disk hangs. A failure has the same effect
-    /// as that of any other write.
-    package func probe() {
-        guard !isOffline, isLocked else { return }
-        try? context.writing { () throws(FileError) in
-            let file = try context.world.files.open(path + "/" + Self.probeName, .create)
-            try file.write(Bytes("ok\n"), at: 0)
-            try file.synchronize()
+    /// as that of any other write. Returns false if the process has no descriptor for the file.
+    @discardableResult
+    package func probe() -> Bool {
+        guard !isOffline, isLocked else { return true }
+        do throws(LogError) {
+            try context.writing { () throws(FileError) in
+                let file = try context.world.files.open(path + "/" + Self.probeName, .create)
+                try file.write(Bytes("ok\n"), at: 0)
+                try file.synchronize()
+            }
+        } catch {
+            if case .io(let cause) = error, cause.isOutOfDescriptors { return false }
         }
+        return true
     }
 
     /// Removes the deleted files that are due, and clears `isFull` if there is enough room. Blocks.

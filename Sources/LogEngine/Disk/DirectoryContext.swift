@@ -114,7 +114,7 @@ package final class DirectoryContext: Sendable {
             noteFailure(\.write)
             if !isFull.exchange(true, ordering: .relaxed) { troubleObserver.withLock { $0 }() }
         }
-        return error.isNoSpace || error.isOutOfDescriptors ? .io(error) : fail(error)
+        return error.isShortage ? .io(error) : fail(error)
     }
 
     /// Runs writes that can be made later. A full disk is only logged, with `what` as the subject.
@@ -122,7 +122,7 @@ package final class DirectoryContext: Sendable {
         _ what: @autoclosure () -> String, _ body: () throws(FileError) -> Void
     ) throws(LogError) {
         do { try body() } catch {
-            if !error.isNoSpace, !error.isOutOfDescriptors { throw fail(error) }
+            if !error.isShortage { throw fail(error) }
             world.log(.warn, "\(what()) wait: \(error)")
         }
     }

@@ -30,6 +30,8 @@ protocol ReadinessSource: AnyObject {
 @safe final class EpollLoop: EventLoop, @unchecked Sendable {
     /// How often a loop that ends runs what its last jobs have added.
     private static let lastRounds = 16
+    /// Longer than a follower or a consumer pauses between two requests.
+    private static let shortestIdleMilliseconds: Int64 = 2000
     static let vectorsACall = 256
     /// How long the requests of one connection may take in a turn, before others have theirs and answers
     /// leave.
@@ -183,6 +185,19 @@ protocol ReadinessSource: AnyObject {
 
     // MARK: Connections
 
+    var connections: [SocketConnection] { sources.elements.compactMap { $0 as? SocketConnection } }
+
+    /// Closes the eighth of a listener's connections that has been idle the longest, because descriptors are short.
+    func closeIdlest(of listener: String) {
+        let accepted = connections.filter { $0.listenerName == listener }
+        let idle = accepted.filter { $0.isIdle(forMilliseconds: Self.shortestIdleMilliseconds) }
+        for connection in idle.sorted(by: { $0.lastActivity < $1.lastActivity }).prefix(
+            accepted.count / 8 + 1)
+        {
+            connection.violation("it is idle, and file descriptors are short (ulimit -n)")
+        }
+    }
+
     /// Has the connection flushed at the end of this turn. It asks once until then.
     func flushLater(_ connection: SocketConnection) { unflushed.append(connection) }
 
@@ -223,8 +238,7 @@ protocol ReadinessSource: AnyObject {
         func rank(_ connection: SocketConnection) -> (Int, Int) {
             (connection.isOpen ? 0 : 1, connection.memoryUse.share)
         }
-        let crowd = sources.elements.compactMap { $0 as? SocketConnection }
-            .filter { $0.memoryUse.share > 0 }.sorted { rank($0) > rank($1) }
+        let crowd = connections.filter { $0.memoryUse.share > 0 }.sorted { rank($0) > rank($1) }
         for connection in crowd where !kept.hasRoom {
             connection.violation(
                 "too many connections keep requests or responses in memory, and others wait for it"
@@ -246,8 +260,9 @@ protocol ReadinessSource: AnyObject {
         }
         makeRoom()
         if !kept.isShort { return }
-        let greediest = sources.elements.compactMap { $0 as? SocketConnection }
-            .filter { !$0.mayWrite && !$0.isOfCluster }.max { $0.keptBytes < $1.keptBytes }
+        let greediest = connections.filter { !$0.mayWrite && !$0.isOfCluster }.max {
+            $0.keptBytes < $1.keptBytes
+        }
         if let greediest, greediest.keptBytes > KeptMemory.modest {
             greediest.violation(
                 "it does not read its responses, which take \(greediest.keptBytes) bytes "

@@ -72,7 +72,12 @@ package final class EventLoopGroup: Network {
         let listener = SocketListener(
             name: name, endpoint: Endpoint(host: endpoint.host, port: address.endpoint.port),
             descriptor: descriptor, loop: home, limits: limits,
-            isUnlimited: options.isUnlimited, backlog: options.backlog
+            isUnlimited: options.isUnlimited, backlog: options.backlog,
+            descriptors: DescriptorBudget(
+                limit: world.files.descriptorLimit, isForNodes: options.isForNodes),
+            makeRoom: { [epollLoops] in
+                for loop in epollLoops { loop.execute { loop.closeIdlest(of: name) } }
+            }
         ) { [weak self] descriptor, peer, makeHandler in
             self?.adopt(descriptor, peer, name, options, makeHandler)
                 ?? System.close(descriptor)
@@ -123,6 +128,17 @@ package final class EventLoopGroup: Network {
                 id: id, endpoint: endpoint, loop: home, options: options, makeHandler: makeHandler,
                 failed: failed
             ).start(timeoutMilliseconds: timeoutMilliseconds, background: world.background)
+        }
+    }
+
+    package func closeConnections(of listeners: Set<String>, _ reason: String) {
+        for loop in epollLoops {
+            loop.execute {
+                for connection in loop.connections where listeners.contains(connection.listenerName)
+                {
+                    connection.end(reason)
+                }
+            }
         }
     }
 

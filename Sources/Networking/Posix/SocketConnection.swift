@@ -285,16 +285,18 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         idleTimer = home.schedule(at: deadline) { [weak self] in self?.idleTimeout() }
     }
 
+    /// Owing a reply is not idleness, unless the peer does not take what it is sent.
+    func isIdle(forMilliseconds limit: Int64) -> Bool {
+        home.now.milliseconds(since: lastActivity) >= limit
+            && (replies.outstanding == 0 || !output.isEmpty)
+    }
+
     private func idleTimeout() {
         idleTimer = nil
         if isClosed { return }
-        let idle = home.now.milliseconds(since: lastActivity) >= options.idleMilliseconds
-        // Owing a reply is not idleness, unless the peer does not take what it is sent.
-        if idle, replies.outstanding == 0 || !output.isEmpty {
-            end("idle for \(options.idleMilliseconds) ms")
-            return
-        }
-        if idle { lastActivity = home.now }
+        let limit = options.idleMilliseconds
+        if isIdle(forMilliseconds: limit) { return end("idle for \(limit) ms") }
+        if home.now.milliseconds(since: lastActivity) >= limit { lastActivity = home.now }
         watchIdleness()
     }
 }

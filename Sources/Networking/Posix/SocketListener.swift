@@ -31,6 +31,9 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
     private let home: EpollLoop
     private let limits: ConnectionLimits
     private let isUnlimited: Bool
+    private let descriptors: DescriptorBudget
+    private let makeRoom: @Sendable () -> Void
+    private var nextRoomMaking = MonotonicTime(nanoseconds: .min)
     private let accepted: @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
     /// The backlog to listen with; nil once the socket listens or is closed.
     private let pendingBacklog: Mutex<Int?>
@@ -42,10 +45,12 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
 
     /// - Parameters:
     ///   - descriptor: a bound, non-blocking socket, owned from here on.
+    ///   - makeRoom: closes some idle connections of this listener.
     ///   - accepted: takes over a connected socket that is counted in `limits`.
     init(
         name: String, endpoint: Endpoint, descriptor: CInt, loop: EpollLoop,
-        limits: ConnectionLimits, isUnlimited: Bool, backlog: Int,
+        limits: ConnectionLimits, isUnlimited: Bool, backlog: Int, descriptors: DescriptorBudget,
+        makeRoom: @escaping @Sendable () -> Void,
         accepted: @escaping @Sendable (CInt, Endpoint, @escaping HandlerFactory) -> Void
     ) {
         self.name = name
@@ -55,6 +60,8 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
         self.limits = limits
         self.isUnlimited = isUnlimited
         pendingBacklog = Mutex(backlog)
+        self.descriptors = descriptors
+        self.makeRoom = makeRoom
         self.accepted = accepted
     }
 
@@ -176,6 +183,17 @@ final class SocketListener: Listener, ReadinessSource, @unchecked Sendable {
 
     /// Passes a connection on, or closes it where the limits are reached.
     private func admit(_ socket: CInt, _ peer: Endpoint) {
+        if socket >= descriptors.crowded, home.now >= nextRoomMaking {
+            nextRoomMaking = home.now.adding(milliseconds: Self.pauseMilliseconds)
+            makeRoom()
+        }
+        if socket >= descriptors.full {
+            home.peerLog.write(
+                .warn, at: home.now,
+                "refused the connection of \(peer) to \(name): the node needs the remaining file descriptors "
+                    + "itself (ulimit -n)")
+            return System.close(socket)
+        }
         if let refusal = limits.acquire(peer.host, on: name, at: home.now, beyondTotal: isUnlimited)
         {
             home.peerLog.write(

@@ -21,6 +21,8 @@ extension FileError {
     public var isUnreadable: Bool { code == EIO || code == FileError.shortRead }
     /// No more files can be open, in the process or the machine: nothing was done.
     public var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
+    /// Room or descriptors have run out. The disk is sound, and the call may succeed later.
+    package var isShortage: Bool { isNoSpace || isOutOfDescriptors }
     /// Nobody reads the other end of a pipe or a connection.
     public var isClosedPipe: Bool { code == EPIPE }
 

@@ -70,6 +70,7 @@ package struct LocalReplicas: Sendable {
 /// The place where the newest view stands. Reading is one short lock; only the metadata's driver
 /// writes.
 package final class CurrentView: Sendable {
+    package let liveness = Liveness()
     private let view: Guarded<ClusterView>
 
     init(_ view: ClusterView) { self.view = Guarded(view) }

@@ -107,7 +107,7 @@ package final class Publication: Sendable {
         defer { isChanging.store(false, ordering: .releasing) }
         if body() { observer.replicasChanged() }
         let lacksRoom = partitions.view.now.replicas.problems.values.contains {
-            if case .log(.io(let error)) = $0 { error.isNoSpace } else { false }
+            if case .log(.io(let error)) = $0 { error.isShortage } else { false }
         }
         guard lacksRoom || partitions.awaitsRefill else { return }
         // A partition whose leader has no log is offline, so it does not wait for housekeeping.

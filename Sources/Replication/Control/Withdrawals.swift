@@ -112,15 +112,8 @@ package final class Withdrawals {
     }
 
     private func send(_ leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
-        var request = AlterPartitionRequest()
+        var request = AlterPartitionRequest(withdrawingFrom: leaving)
         (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)
-        for (topicID, partition) in leaving {
-            if request.topics.last?.topicId != topicID {
-                request.topics.append(.with { $0.topicId = topicID })
-            }
-            request.topics[request.topics.count - 1].partitions.append(
-                .init(withdrawingFrom: partition))
-        }
         requestsInFlight += 1
         // The outcome arrives with the metadata.
         cluster.send(
@@ -129,5 +122,16 @@ package final class Withdrawals {
                 requestsInFlight -= 1
                 reconcile(troubled: troubled)
             })
+    }
+}
+
+extension AlterPartitionRequest {
+    /// Asks to take the sender out of these in-sync sets.
+    init(withdrawingFrom leaving: ArraySlice<(topic: TopicID, partition: PartitionImage)>) {
+        self.init()
+        for (topicID, partition) in leaving {
+            if topics.last?.topicId != topicID { topics.append(.with { $0.topicId = topicID }) }
+            topics[topics.count - 1].partitions.append(.init(withdrawingFrom: partition))
+        }
     }
 }

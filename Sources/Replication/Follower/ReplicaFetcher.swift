@@ -68,6 +68,7 @@ final class ReplicaFetcher {
     private let nextFetch: Alarm
     private let linkCheck: Alarm
     private let startCheck: Alarm
+    private let reach: LeaderReach
 
     private var followed: [TopicPartition: Followed] = [:]
     private var delayed: Set<TopicPartition> = []
@@ -90,10 +91,14 @@ final class ReplicaFetcher {
         self.own = own
         self.view = view
         self.world = world
-        peers = PeerDirectory(
-            view: view, listener: view.now.settings.interBrokerListenerName, network: network,
-            loop: loop, clientID: "apus-replica-\(own.id)", resetsAtClose: false)
+        func directory() -> PeerDirectory {
+            PeerDirectory(
+                view: view, listener: view.now.settings.interBrokerListenerName, network: network,
+                loop: loop, clientID: "apus-replica-\(own.id)", resetsAtClose: false)
+        }
+        peers = directory()
         scope = Scope(on: loop)
+        reach = LeaderReach(of: leader, view: view, probes: directory(), in: scope, log: world.log)
         nextFetch = Alarm(in: scope)
         linkCheck = Alarm(in: scope)
         startCheck = Alarm(in: scope)
@@ -113,6 +118,12 @@ final class ReplicaFetcher {
             if partition.mustFlushCopies { flush(one) }
         }
         if new.isEmpty { return }
+        reach.watch { [self] in
+            !followed.isEmpty
+        } recovered: { [peers] in
+            // The connection may take long to notice that the link is back.
+            peers.close()
+        }
         linkBackoff.reset()
         fetchSoon()
     }
@@ -129,6 +140,7 @@ final class ReplicaFetcher {
         scope.end()
         followed = [:]
         peers.close()
+        reach.stop()
     }
 
     // MARK: Requests
@@ -240,6 +252,7 @@ final class ReplicaFetcher {
     private func handle(_ response: FetchResponse, to request: FetchRequest, _ number: Int) -> Bool
     {
         linkBackoff.reset()
+        reach.noteResponse()
         if response.errorCode != 0 {
             session.reset()
             // The leader has forgotten the session: the next request starts another.

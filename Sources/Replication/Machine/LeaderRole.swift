@@ -102,6 +102,9 @@ package struct LeaderRole: Sendable {
     /// Whether acks=all may be answered.
     package var hasMinimum: Bool { inSyncCount >= minimum }
 
+    /// Whether records wait for a follower.
+    package var hasUncommitted: Bool { highWatermark < logEnd }
+
     /// Whether the logs of all replicas that live begin at the offset or after it.
     package func allBegin(at start: Offset, mayJoin: MayJoin) -> Bool {
         assignment.replicas.compactMap { followers[$0] }.allSatisfy {
@@ -197,12 +200,15 @@ package struct LeaderRole: Sendable {
     // MARK: Outputs
 
     /// A follower that has everything joins. nil while another proposal is under way.
+    ///
+    /// - Parameter isReached: if not, it could not lead, so it joins only if acks=all needs it.
     package mutating func proposeJoining(
-        _ replica: BrokerID, mayJoin: MayJoin
+        _ replica: BrokerID, mayJoin: MayJoin, isReached: @autoclosure () -> Bool = true
     ) -> Proposal? {
         guard pending == nil, !assignment.inSync.contains(replica),
             let progress = followers[replica]?.progress, progress.logEnd >= highWatermark,
-            progress.logEnd >= epochStart, mayJoin(replica, progress.brokerEpoch)
+            progress.logEnd >= epochStart, mayJoin(replica, progress.brokerEpoch),
+            !hasMinimum || isReached()
         else { return nil }
         return propose(assignment.inSync + [replica])
     }
@@ -215,6 +221,18 @@ package struct LeaderRole: Sendable {
             $0 == leader || isCaughtUp($0, at: now)
         }
         return staying.count == assignment.inSync.count ? nil : propose(staying)
+    }
+
+    /// Silent followers leave if records wait for them, and if acks=all can do without them. nil otherwise, and while
+    /// another proposal is under way.
+    package mutating func proposeLeaving(silent: Set<BrokerID>) -> Proposal? {
+        let staying = assignment.inSync.filter {
+            $0 == leader || !silent.contains($0) || followers[$0]?.progress.logEnd == logEnd
+        }
+        guard pending == nil, hasUncommitted,
+            (minimum..<max(assignment.inSync.count, minimum)).contains(staying.count)
+        else { return nil }
+        return propose(staying)
     }
 
     private mutating func propose(_ inSync: [BrokerID]) -> Proposal {

@@ -29,6 +29,8 @@ package struct ReplicaMachine: Sendable {
         /// The leader epoch has been started in the log. Only while `mustStartEpoch`.
         case epochStarted(logEnd: Offset, highWatermark: Offset)
         case lagCheckDue
+        /// These brokers have sent no Fetch for some seconds.
+        case followersSilent(Set<BrokerID>)
         case proposalAccepted(LeaderRole.Proposal, inSync: [BrokerID], PartitionEpoch)
         case proposalRefused(LeaderRole.Proposal)
         /// Only while following.
@@ -111,16 +113,20 @@ package struct ReplicaMachine: Sendable {
     }
 
     /// A follower has fetched, and its log matches the leader's up to its end.
+    ///
+    /// - Parameter isReached: this broker could fetch from that one in turn.
     package mutating func fetched(
         by follower: BrokerID, _ progress: LeaderRole.Progress, at now: MonotonicTime,
-        mayJoin: LeaderRole.MayJoin
+        mayJoin: LeaderRole.MayJoin, isReached: @autoclosure () -> Bool = true
     ) -> Effects {
         precondition(isLeading, "only a leader counts the progress of followers")
         var effects: Effects = []
         if role?.fetched(by: follower, progress, at: now, mayJoin: mayJoin) == true {
             effects.insert(.highWatermarkMoved)
         }
-        if role?.proposeJoining(follower, mayJoin: mayJoin) != nil { effects.insert(.propose) }
+        if role?.proposeJoining(follower, mayJoin: mayJoin, isReached: isReached()) != nil {
+            effects.insert(.propose)
+        }
         return effects
     }
 
@@ -147,6 +153,8 @@ package struct ReplicaMachine: Sendable {
             guard isLeading else { break }
             if role?.proposeLeaving(at: now) != nil { effects.insert(.propose) }
             advanceHighWatermark(at: now, mayJoin)
+        case .followersSilent(let silent):
+            if isLeading, role?.proposeLeaving(silent: silent) != nil { effects.insert(.propose) }
         // The metadata may have ended a proposal before its response arrives. That response must not end
         // the next proposal, whose replicas the high watermark has to wait for.
         case .proposalAccepted(let proposal, let inSync, let partitionEpoch):

@@ -224,6 +224,17 @@ extension Partition {
         }
     }
 
+    /// Whether this broker leads, and has records that wait for a follower.
+    var hasUncommitted: Bool { withState { $0.machine.role?.hasUncommitted ?? false } }
+
+    /// Proposes to remove those of these followers for which a commit waits. Returns whether there is a new proposal.
+    func remove(_ silent: Set<BrokerID>) -> Bool {
+        perform { state, wakeups in
+            step(.followersSilent(silent), &state, &wakeups)
+            return wakeups.hasProposal
+        }
+    }
+
     /// The proposal that neither a response nor the metadata has ended.
     var openProposal: LeaderRole.Proposal? { withState { $0.machine.role?.openProposal } }
 }

@@ -16,6 +16,7 @@ final class PartitionContext: Sendable {
     let life: @Sendable (BrokerID) -> BrokerIncarnation?
     /// Has the partition's `openProposal` sent to the controller.
     let propose: @Sendable (Partition) -> Void
+    let liveness: Liveness
     /// Sends a request to the controller on behalf of this broker. The completion gets nil if
     /// there is no response.
     let alterPartition: AlterPartition
@@ -35,7 +36,7 @@ final class PartitionContext: Sendable {
     init(
         node: BrokerID, clock: any Clock, maxLag: Int64,
         life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
-        propose: @escaping @Sendable (Partition) -> Void,
+        propose: @escaping @Sendable (Partition) -> Void, liveness: Liveness = Liveness(),
         alterPartition: @escaping AlterPartition = { $1(nil) },
         warn: @escaping @Sendable (String) -> Void = { _ in }
     ) {
@@ -44,6 +45,7 @@ final class PartitionContext: Sendable {
         self.maxLag = maxLag
         self.life = life
         self.propose = propose
+        self.liveness = liveness
         self.alterPartition = alterPartition
         self.warn = warn
     }

@@ -19,7 +19,7 @@ package final class PartitionSet: Sendable {
     /// As the broker was started.
     private let configuration: BrokerConfiguration
     private let traffic: TrafficTotals?
-    private let context: PartitionContext
+    let context: PartitionContext
 
     private var node: BrokerID { context.node }
     private var world: World { storage.world }
@@ -48,7 +48,7 @@ package final class PartitionSet: Sendable {
             node: node, epoch: epoch, cluster: cluster, view: view, network: network, world: world)
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
-            life: { cluster.life(of: $0) }, propose: control.propose,
+            life: { cluster.life(of: $0) }, propose: control.propose, liveness: view.liveness,
             alterPartition: { request, done in
                 var request = request
                 (request.brokerId, request.brokerEpoch) = (node.rawValue, epoch.rawValue)

@@ -1,7 +1,7 @@
 package import ApusLogEngine
 package import ApusMetadata
 package import ApusPrimitives
-package import Synchronization
+internal import Synchronization
 
 /// The broker's log directories. Whose logs they hold: `Storage+Replicas.swift`; which of them has
 /// the metadata: `Storage+Metadata.swift`.
@@ -19,8 +19,6 @@ package final class Storage: Sendable {
     package let unusableDirectories: [String]
     /// This life of the broker.
     package let incarnation: UUID128
-    /// How long the broker has to wait for its slowest directory, as `DiskWatch` last measured it.
-    package let diskWaitSeconds = Atomic<Int32>(0)
     private let isLossNoted = Atomic(false)
     private let withheld = Guarded<[TopicID: Set<PartitionIndex>]>([:])
 

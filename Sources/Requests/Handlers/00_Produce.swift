@@ -3,6 +3,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Produce, versions 3 to 13, announced from 0.
@@ -26,6 +27,7 @@ internal import ApusWireProtocol
 /// - With acks -1 the answer waits until all replicas in sync have the records.
 /// - Transactional batches (KIP-98) are taken from who names its transactional id. Before the first one
 ///   in a partition the transaction's coordinator is asked (KIP-890).
+/// - A broker that has fenced itself closes the connection if another broker may lead one of the partitions.
 /// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
 final class ProduceHandler: Sendable {
     private let view: CurrentView
@@ -109,6 +111,7 @@ final class ProduceHandler: Sendable {
         if request.namesPartitionTwice {
             return call.close("a produce request that names a partition twice")
         }
+        if view.liveness.isSelfFenced, turnsAway(request, call, in: cluster) { return }
         var append = ProduceAppend(
             request, correlationID: call.head.correlationID, cluster: cluster, &memo)
         guard delay != nil else {
@@ -119,6 +122,30 @@ final class ProduceHandler: Sendable {
         }
         begin(&append, call, &memo, delay: delay)
     }
+
+    /// Refuses the whole request, unless no other broker can lead any of its partitions.
+    @inline(never) private func turnsAway(
+        _ flat: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView
+    ) -> Bool {
+        let (request, image) = (flat.decoded(), cluster.image)
+        let mayHaveMoved = request.topicData.contains { data in
+            let topic =
+                call.version >= 13 ? image.topic(data.topicId) : image.topic(named: data.name)
+            return data.partitionData.contains {
+                topic?[PartitionIndex($0.index)]?.hasSuccessor(of: cluster.settings.nodeID) == true
+            }
+        }
+        guard mayHaveMoved else { return false }
+        if call.connection is LocalConnection {
+            let refusal = Refusal(.notLeaderOrFollower, Self.selfFenced)
+            call.answer(.with { $0.responses = request.topicData.answers(refusal) })
+        } else {
+            call.close(Self.selfFenced)
+        }
+        return true
+    }
+
+    static let selfFenced = "this broker has fenced itself, and the writer must find the new leader"
 
     @inline(__always) private func begin(
         _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,

@@ -17,6 +17,8 @@ struct OffsetCommitHandler: RequestHandler {
     let groups: GroupCoordinator
     let view: CurrentView
 
+    static func writtenTopic(_: OffsetCommitRequest) -> String? { CoordinatorTopic.offsets }
+
     func handle(_ request: OffsetCommitRequest, _ call: Call<OffsetCommitResponse>) {
         groups.commit(request, for: call, view.now.image, isByID: call.version >= 10) {
             call.answer(.init($0, to: request))

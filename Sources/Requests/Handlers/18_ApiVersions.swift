@@ -14,9 +14,8 @@ struct ApiVersionsHandler: RequestHandler {
     let image: @Sendable () -> MetadataImage
     /// That of the metadata log, which is no feature in the image. A controller does not name it.
     var kraftVersion: @Sendable () -> Int16 = { 0 }
-    /// For the time of day and the wait for disks, which are extensions of Apus. nil on a controller's
-    /// listener.
-    var storage: Storage?
+    /// For the extensions of Apus. nil on a controller's listener.
+    var broker: (clock: any Clock, liveness: Liveness)?
     /// The router's routes and this one.
     let announced: [ApiVersionsResponse.ApiVersion]
 
@@ -32,11 +31,12 @@ struct ApiVersionsHandler: RequestHandler {
             return call.answer(response)
         }
         response.apiKeys = announced
-        if request.includeWallClock, let storage {
-            response.wallClockMs = storage.world.clock.wall().rawValue
+        if request.includeWallClock, let broker {
+            response.wallClockMs = broker.clock.wall().rawValue
         }
-        if request.includeDiskWait, let storage {
-            response.diskWaitSeconds = storage.diskWaitSeconds.load(ordering: .relaxed)
+        if request.includeDiskWait, let liveness = broker?.liveness {
+            response.diskWaitSeconds = liveness.waitSeconds.load(ordering: .relaxed)
+            response.hasController = liveness.hasController.load(ordering: .relaxed)
         }
         let image = image()
         response.finalizedFeaturesEpoch = image.provenance.offset.rawValue

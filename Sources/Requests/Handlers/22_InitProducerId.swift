@@ -13,6 +13,10 @@ struct InitProducerIdHandler: RequestHandler {
     let producerIDs: ProducerIDs
     let transactions: TransactionCoordinator
 
+    static func writtenTopic(_ request: InitProducerIdRequest) -> String? {
+        request.transactionalId.map { _ in CoordinatorTopic.transactions }
+    }
+
     func handle(_ request: InitProducerIdRequest, _ call: Call<InitProducerIdResponse>) {
         guard request.transactionalId?.isEmpty != true,
             (request.producerId == -1) == (request.producerEpoch == -1)

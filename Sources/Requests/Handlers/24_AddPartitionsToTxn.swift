@@ -17,6 +17,10 @@ struct AddPartitionsToTxnHandler: RequestHandler {
 
     static func isMetered(_: AddPartitionsToTxnRequest, version: Int16) -> Bool { version < 4 }
 
+    static func writtenTopic(_: AddPartitionsToTxnRequest) -> String? {
+        CoordinatorTopic.transactions
+    }
+
     func handle(_ request: AddPartitionsToTxnRequest, _ call: Call<AddPartitionsToTxnResponse>) {
         var request = request
         request.v3AndBelowTopics.removeRepeats(\.name, \.partitions)

@@ -14,6 +14,8 @@ struct AddOffsetsToTxnHandler: RequestHandler {
     let transactions: TransactionCoordinator
     let topicCreation: TopicCreation
 
+    static func writtenTopic(_: AddOffsetsToTxnRequest) -> String? { CoordinatorTopic.transactions }
+
     func handle(_ request: AddOffsetsToTxnRequest, _ call: Call<AddOffsetsToTxnResponse>) {
         if view.now.image.topic(named: CoordinatorTopic.offsets) != nil {
             return add(request, call)

@@ -13,6 +13,8 @@ struct EndTxnHandler: RequestHandler {
     let transactions: TransactionCoordinator
     let producerIDs: ProducerIDs
 
+    static func writtenTopic(_: EndTxnRequest) -> String? { CoordinatorTopic.transactions }
+
     func handle(_ request: EndTxnRequest, _ call: Call<EndTxnResponse>) {
         transactions.submit(request.transactionalId, for: call, spares: producerIDs) {
             $0.endTransaction(request, spare: $1, $2)

@@ -17,6 +17,8 @@ struct TxnOffsetCommitHandler: RequestHandler {
     let groups: GroupCoordinator
     let verifier: TransactionVerifier
 
+    static func writtenTopic(_: TxnOffsetCommitRequest) -> String? { CoordinatorTopic.offsets }
+
     func handle(_ request: TxnOffsetCommitRequest, _ call: Call<TxnOffsetCommitResponse>) {
         let call = call.holdingConnection()
         let cluster = view.now

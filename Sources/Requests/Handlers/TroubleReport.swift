@@ -11,12 +11,13 @@ struct TroubleReport: Sendable {
     private static let certificateWarningSeconds: Int64 = 14 * 86_400
 
     let storage: Storage
+    let liveness: Liveness
     /// When the certificate of each listener expires.
     let certificateEnds: @Sendable () -> [(listener: String, end: Timestamp)]
 
     /// Blocks.
     func troubles(_ view: ClusterView) -> [BrokerTrouble] {
-        directoryTroubles + replicaTroubles(view) + certificateTroubles
+        liveness.troubles + directoryTroubles + replicaTroubles(view) + certificateTroubles
     }
 
     private var directoryTroubles: [BrokerTrouble] {

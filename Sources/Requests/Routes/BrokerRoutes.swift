@@ -26,7 +26,7 @@ package enum BrokerRoutes {
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
-        let report = TroubleReport(storage: storage) { certificates.ends }
+        let report = TroubleReport(storage: storage, liveness: view.liveness) { certificates.ends }
         let clientRoutes = [
             produce.route,
             Route(
@@ -93,7 +93,7 @@ package enum BrokerRoutes {
             ApiVersionsHandler(
                 image: { view.now.image },
                 kraftVersion: { quorum.kraftVersion },
-                storage: storage, announced: announced))
+                broker: (world.clock, view.liveness), announced: announced))
         let byLoop = meters.map { $0.byLoop.map { Optional($0) } } ?? [nil]
         return byLoop.map { meters in
             RequestRouter(

@@ -1,6 +1,8 @@
 internal import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
+package import ApusReplication
+internal import ApusSettings
 package import ApusWireProtocol
 
 extension RequestHead {
@@ -34,13 +36,16 @@ package final class AnswerRules: Sendable {
     let throttles: Throttles?
     /// nil: they have no bound.
     package let abandoned: AbandonedRequests?
+    /// nil: no writer is turned away.
+    private let view: CurrentView?
     let peerLog: RateLimitedLog
 
     package init(
         maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
         maximumElements: Int = elementLimit,
         background: (any BackgroundWork)? = nil, access: AccessGuard? = nil,
-        throttles: Throttles? = nil, abandoned: AbandonedRequests? = nil, peerLog: RateLimitedLog
+        throttles: Throttles? = nil, abandoned: AbandonedRequests? = nil, view: CurrentView? = nil,
+        peerLog: RateLimitedLog
     ) {
         self.maximumBytes = maximumBytes
         self.maximumMemory = maximumMemory
@@ -51,7 +56,16 @@ package final class AnswerRules: Sendable {
         isGuarded = access != nil
         self.throttles = throttles
         self.abandoned = abandoned
+        self.view = view
         self.peerLog = peerLog
+    }
+
+    /// Whether the broker has fenced itself, and another one may lead a partition of the topic.
+    func turnsAwayWriters(of topic: String) -> Bool {
+        guard let view, view.liveness.isSelfFenced else { return false }
+        let (image, node) = (view.now.image, view.now.settings.nodeID)
+        // If the topic is missing here, the rest of the cluster may have created it.
+        return image.topic(named: topic)?.partitions.contains { $0.hasSuccessor(of: node) } ?? true
     }
 
     var longest: Int { min(maximumBytes, maximumMemory) }

@@ -22,6 +22,8 @@ protocol RequestHandler: Sendable {
     func restrict(_ request: inout Request, to access: Access) -> Verdict<Request.Response>
     /// Whether quotas count the request. They leave out what brokers ask each other.
     static func isMetered(_ request: Request, version: Int16) -> Bool
+    /// The coordinator's topic that the request writes to, if any. A broker that has fenced itself turns it away.
+    static func writtenTopic(_ request: Request) -> String?
     /// Runs on the connection's loop and must not block; or, where the request names very many things, on a
     /// background thread, and the connection's next request waits until it returns. Ends `call` now or later.
     func handle(_ request: Request, _ call: Call<Request.Response>)
@@ -36,6 +38,7 @@ extension RequestHandler {
         request.restrict(to: access)
     }
     static func isMetered(_: Request, version _: Int16) -> Bool { true }
+    static func writtenTopic(_: Request) -> String? { nil }
 }
 
 /// A handler with its types hidden, for the router's table.
@@ -92,6 +95,9 @@ final class Route: Sendable {
                 head: head, connection: connection, slot: slot ?? connection.reserveReply(),
                 meter: meter, rules: rules, usage: usage,
                 requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
+            if let topic = Handler.writtenTopic(request), rules.turnsAwayWriters(of: topic) {
+                return call.close(ProduceHandler.selfFenced)
+            }
             if !Handler.endsWithConnection, let abandoned = rules.abandoned {
                 call.claim = abandoned.admit(
                     head.apiKey, contentBytes: call.requestBytes, on: connection)

@@ -30,9 +30,8 @@ package final class Broker: Sendable {
     let member: MetadataMember
     /// nil where there can be no other controller.
     private let heartbeats: Heartbeats?
-    private let diskWatch: DiskWatch?
+    private let watches: ClusterWatches?
     private let partitions: PartitionSet
-    private let lagCheck: LagCheck?
     private let damage: DamageWatch
     let coordinators: Coordinators
     private let shares: ShareLeader
@@ -191,12 +190,9 @@ package final class Broker: Sendable {
                         .filter { !storage.offlineDirectoryIDs.contains($0) }
                 }, log: world.log) : nil
         heartbeats?.start()
-        diskWatch = heartbeats.map { DiskWatch(storage, member, $0, partitions, epoch: epoch) }
-        diskWatch?.start()
-        // A single node has no followers to check.
-        lagCheck =
-            configuration.canHavePeers ? LagCheck(partitions, loop: network.loops[0]) : nil
-        lagCheck?.start(every: configuration.replicaLagMilliseconds / 2)
+        watches = heartbeats.map {
+            ClusterWatches(storage, member, $0, partitions, network, epoch: epoch)
+        }
         self.clusterID = clusterID
         nodeID = configuration.nodeID
         listeners = zip(configuration.listeners, bound).map { listener, bound in
@@ -214,7 +210,7 @@ package final class Broker: Sendable {
     ///
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
-        diskWatch?.stop()
+        watches?.stopWatchingItself()
         if let heartbeats {
             let lingering = Lingering(view.now, member, now: storage.world.clock.wall())
             _ = network.wait { heartbeats.end($0) }
@@ -224,7 +220,7 @@ package final class Broker: Sendable {
         housekeeping.stop()
         compaction.stop()
         damage.stop()
-        lagCheck?.stop()
+        watches?.stopWatchingFollowers()
         _ = network.wait { partitions.stop($0) }
         // Members that wait for a rebalance would hold up their connections.
         coordinators.stop()
@@ -290,7 +286,7 @@ extension Broker {
             maximumElements: memory?.elements ?? AnswerRules.elementLimit,
             background: world.background, access: security.accessGuard { view.now.image },
             throttles: throttles, abandoned: memory.map { AbandonedRequests(limit: $0.abandoned) },
-            peerLog: RateLimitedLog(world.log))
+            view: view, peerLog: RateLimitedLog(world.log))
     }
 
     private static func handlers(

@@ -34,6 +34,25 @@ extension BrokerConfiguration {
         return layers.values.int64(name)
     }
 
+    /// Seconds without a controller after which a broker may have been replaced.
+    var cutOffSeconds: Int {
+        Self.seconds(silenceTimeout ?? layers.values.int64("broker.session.timeout.ms"))
+    }
+
+    /// Seconds for which a leader's commits wait for a follower that sends no Fetch.
+    var followerSilenceSeconds: Int {
+        let lag = replicaLagMilliseconds
+        guard let silenceTimeout, !isSet("replica.lag.time.max.ms") else {
+            return Self.seconds(lag)
+        }
+        return Self.seconds(min(3 * silenceTimeout, lag))
+    }
+
+    /// Rounded up, and at least 2, because a healthy peer may need up to a second.
+    private static func seconds(_ milliseconds: Int64) -> Int {
+        max(Int((milliseconds - 1) / 1000 + 1), 2)
+    }
+
     var controllerIntervals: ControllerIntervals {
         let values = layers.values
         let noOpInterval = values.int64("metadata.max.idle.interval.ms")

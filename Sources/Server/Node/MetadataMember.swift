@@ -211,6 +211,9 @@ extension Network {
             // Clients must not shut out the other brokers, where these have a listener of their own.
             options.isUnlimited =
                 listeners.count > 1 && listener.name == configuration.interBrokerListenerName
+            options.isForNodes =
+                options.isUnlimited
+                || configuration.controllerListeners.contains { $0.name == listener.name }
             options.leavesIPv6 =
                 listener.port != 0
                 && (configuration.listeners + configuration.controllerListeners).contains {

@@ -1,7 +1,6 @@
 /// One way in which one node is broken.
 ///
-/// A new family of faults, such as cut links or stalled loops, conforms to this and adds itself to
-/// `BreakageCase.families`.
+/// A family of faults conforms to this and adds itself to `BreakageCase.families`.
 protocol Breakage: Sendable {
     /// The whole family.
     static func all(for target: BreakageTarget) throws(Violation) -> [any Breakage]
@@ -11,6 +10,19 @@ protocol Breakage: Sendable {
 
     /// Breaks the victim. The promise is checked from the moment when this returns.
     func inflict(in trial: BreakageTrial) throws(Violation)
+
+    /// nil if the node can get over it by itself.
+    var lasting: LastingBreakage? { get }
+}
+
+/// How a breakage shows that lasts until the operator repairs it.
+struct LastingBreakage {
+    /// The node may leave a client's request unanswered, as a silent one does.
+    var silencesClients = false
+    /// The node at the other end of a link, which the health check may blame instead.
+    var otherEnd: Int?
+    /// Of the watched topic, to let writes depend on what is broken.
+    var topicSettings: [(String, String)] = []
 }
 
 /// Which node of which cluster is broken.
@@ -32,7 +44,9 @@ struct BreakageTarget: Sendable, CustomStringConvertible {
 
 /// One run of the enumeration.
 package struct BreakageCase: Sendable, CustomStringConvertible {
-    private static let families: [any Breakage.Type] = [FileBreakage.self]
+    private static let families: [any Breakage.Type] = [
+        FileBreakage.self, LinkBreakage.self, ProcessBreakage.self,
+    ]
 
     let target: BreakageTarget
     let breakage: any Breakage
@@ -64,8 +78,10 @@ package struct BreakageCase: Sendable, CustomStringConvertible {
     /// Throws the first promise that is not kept.
     package func run(trace: (@Sendable (String) -> Void)? = nil) throws(Violation) {
         do throws(Violation) {
-            let trial = try BreakageTrial(target, trace: trace)
+            let settings = breakage.lasting?.topicSettings ?? []
+            let trial = try BreakageTrial(target, topicSettings: settings, trace: trace)
             try breakage.inflict(in: trial)
+            if let lasting = breakage.lasting { try trial.checkPromise(during: lasting) }
             try trial.checkPromise()
         } catch {
             throw error.during(description)

@@ -27,6 +27,8 @@ struct FileBreakage: Breakage {
 
     var name: String { "\(ending.rawValue) \(outage.rawValue), \(kind) \(harm.rawValue)" }
 
+    var lasting: LastingBreakage? { nil }
+
     /// Those that change something.
     static func all(for target: BreakageTarget) throws(Violation) -> [any Breakage] {
         var found: [any Breakage] = []

@@ -18,7 +18,11 @@ final class WatchedCluster {
     let brokers: [SimulatedNode]
     private let callers: [Int: Caller]
 
+    /// Brokers that the operator does not turn to.
+    var avoided: [Int] = []
+
     var controllers: [SimulatedNode] { scene.nodes }
+    var nodes: [SimulatedNode] { controllers + brokers.filter { $0.id > controllers.count } }
 
     /// - Parameters:
     ///   - settings: of all nodes.
@@ -77,7 +81,7 @@ final class WatchedCluster {
         return try callers[broker.id]?.call(request, version: version)
     }
 
-    var anyBroker: SimulatedNode? { brokers.first(where: \.isUp) }
+    var anyBroker: SimulatedNode? { brokers.first { $0.isUp && !avoided.contains($0.id) } }
 
     func activeController() throws(Violation) -> SimulatedNode? {
         let id = try describeQuorum()?.topics.first?.partitions.first?.leaderId

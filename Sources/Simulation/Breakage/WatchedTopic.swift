@@ -76,23 +76,36 @@ final class WatchedTopic {
         try require(code == 0, "a marker is refused with \(code ?? -1)")
     }
 
+    /// A request with a new record, and the record's number.
+    func nextRequest(
+        by producer: RecordBatchBuilder.Producer = .none
+    ) -> (request: ProduceRequest, number: Int32) {
+        nextNumber += 1
+        var builder = RecordBatchBuilder(producer: producer, isTransactional: producer != .none)
+        builder.append(
+            timestamp: cluster.scene.agenda.clock.wall(), key: Bytes("\(nextNumber)"),
+            value: RecordMark(producer: 0, number: nextNumber).encoded(padding: 200))
+        var request = ProduceRequest((try? builder.build()) ?? .empty, to: Self.name)
+        request.timeoutMs = 1000
+        if producer != .none { request.transactionalId = Self.name }
+        return (request, nextNumber)
+    }
+
+    func noteAcknowledged(_ number: Int32, at offset: Int64) {
+        let earlier = acknowledged.updateValue(number, forKey: offset)
+        cluster.scene.judge.require(earlier == nil, "offset \(offset) is acknowledged twice")
+    }
+
     private func write(by producer: RecordBatchBuilder.Producer) throws(Violation) {
         try cluster.until(within: WatchedCluster.promise) { () throws(Violation) in
-            nextNumber += 1
-            var builder = RecordBatchBuilder(producer: producer, isTransactional: producer != .none)
-            builder.append(
-                timestamp: cluster.scene.agenda.clock.wall(), key: Bytes("\(nextNumber)"),
-                value: RecordMark(producer: 0, number: nextNumber).encoded(padding: 200))
-            var request = ProduceRequest((try? builder.build()) ?? .empty, to: Self.name)
-            request.timeoutMs = 1000
-            if producer != .none { request.transactionalId = Self.name }
+            let (request, number) = nextRequest(by: producer)
             let response = try cluster.call(leader, request, version: 9)?.responses.first?
                 .partitionResponses.first
             guard let response, response.errorCode == 0 else {
                 return "no write is acknowledged (error \(response?.errorCode ?? -1))"
             }
-            let earlier = acknowledged.updateValue(nextNumber, forKey: response.baseOffset)
-            try require(earlier == nil, "offset \(response.baseOffset) is acknowledged twice")
+            noteAcknowledged(number, at: response.baseOffset)
+            try cluster.scene.requireLegal()
             return nil
         }
     }

@@ -81,6 +81,7 @@ final class SimulatedNode: @unchecked Sendable {
     private var failingReads: Int?
     private var isDiskFailed = false
     private var isDiskHanging = false
+    private var isStalled = false
     /// Called when its process says that it cannot go on.
     var whenGivenUp: @Sendable () -> Void = {}
     /// These observe the disk of each process that starts from now on.
@@ -342,9 +343,45 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "has a disk that hangs")
     }
 
-    /// Nothing is wrong with its disk and its clock any more.
+    /// Its process's event loops. The last one is the quorum's.
+    var loopCount: Int { run?.network.allLoops.count ?? 0 }
+
+    /// One event loop of its process stands still until `repair`.
+    func stall(loop index: Int) {
+        isStalled = true
+        run?.network.allLoops[index].stall()
+        trace?(.info, "has a stalled event loop \(index)")
+    }
+
+    /// The threads of one lane of its process stand still until `repair`.
+    func stall(lane: BackgroundLane) {
+        isStalled = true
+        run?.background.stall(lane)
+        trace?(.info, "has a stalled lane \(lane)")
+    }
+
+    /// Its process can open no file and no socket until `repair`.
+    ///
+    /// - Parameter bySockets: connections get each descriptor that becomes free, so only files fail.
+    func useUpDescriptors(bySockets: Bool = false) {
+        setOutOfDescriptors(true)
+        if bySockets { run?.network.isOutOfDescriptors = false }
+        trace?(.info, "is out of descriptors")
+    }
+
+    private func setOutOfDescriptors(_ isOut: Bool) {
+        run?.disk.faults.isOutOfDescriptors = isOut
+        run?.network.isOutOfDescriptors = isOut
+    }
+
+    /// Nothing is wrong with its disk, its threads and its clock any more.
     func repair() {
-        if isDiskHanging { pauseEnd = max(pauseEnd, agenda.now) }
+        if isDiskHanging || isStalled { pauseEnd = max(pauseEnd, agenda.now) }
+        if exchange(&isStalled, with: false) {
+            for loop in run?.network.allLoops ?? [] { loop.resume() }
+            run?.background.resume()
+        }
+        setOutOfDescriptors(false)
         (isDiskFailed, isDiskHanging, failingReads) = (false, false, nil)
         trouble(spare: nil, slowSyncs: nil)
         clock.set(skewMilliseconds: 0)
@@ -400,8 +437,10 @@ final class SimulatedNode: @unchecked Sendable {
     /// Ends a pause.
     func goOn() { setPause(until: agenda.now) }
 
-    /// Whether it was paused since then, or may have been stalled by its disk.
-    func hasPaused(since time: MonotonicTime) -> Bool { isDiskHanging || pauseEnd >= time }
+    /// Whether it was paused since then, or may have been stalled.
+    func hasPaused(since time: MonotonicTime) -> Bool {
+        isDiskHanging || isStalled || pauseEnd >= time
+    }
 
     private func setPause(until time: MonotonicTime) {
         // Threads that are already asleep keep the later end.

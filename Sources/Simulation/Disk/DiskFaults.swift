@@ -21,6 +21,8 @@ package struct DiskFaults: Sendable {
     var directoryWithoutRoom: String?
     /// Every call fails with an I/O error.
     package var isFailed = false
+    /// No file or directory can be opened.
+    var isOutOfDescriptors = false
     /// Learns of every call, and stalls the caller while the disk hangs.
     var hang: DiskHang?
     /// One read in so many fails.

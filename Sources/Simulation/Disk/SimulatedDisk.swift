@@ -152,6 +152,7 @@ package final class SimulatedDisk: FileSystem {
 
     package func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
         let id = try change("open", path) { (core) throws(Refusal) -> Int in
+            if core.faults.isOutOfDescriptors { throw Refusal(code: EMFILE) }
             guard let (directory, name) = core.state.place(path) else {
                 throw Refusal(code: ENOENT)
             }
@@ -295,6 +296,7 @@ package final class SimulatedDisk: FileSystem {
 
     package func synchronizeDirectory(_ path: String) throws(FileError) {
         try change("sync directory", path) { (core) throws(Refusal) in
+            if core.faults.isOutOfDescriptors { throw Refusal(code: EMFILE) }
             guard case .directory(let id) = core.state.node(path) else {
                 throw Refusal(code: ENOENT)
             }

@@ -8,7 +8,7 @@ internal import Synchronization
 /// stream; between links it is the seed's. Nothing is lost but by a link's end: whoever is cut off
 /// either hears of it or does not (half-open), and what was under way is gone.
 /// The way from one host to another can be closed for a while: what is sent then arrives when it is open
-/// again, and no link is made.
+/// again, and no link is made. So can the links from one host to one listener.
 /// A process that dies lets its machine end its links; a machine without power tells nobody, and
 /// what reaches it later is answered by a reset once it is back.
 package final class Fabric: Sendable {
@@ -58,12 +58,16 @@ package final class Fabric: Sendable {
     private struct Way: Hashable {
         let from: String
         let to: String
+        /// Of a listener: the way stands for both directions of the links to it.
+        var port: UInt16?
     }
 
     /// Lets nothing pass from one host to another, until `openAll`.
-    package func close(from: String, to: String) {
+    ///
+    /// - Parameter port: closes only the links that `from` has or makes to this listener, in both directions.
+    package func close(from: String, to: String, port: UInt16? = nil) {
         state.withLock { state in
-            let way = Way(from: from, to: to)
+            let way = Way(from: from, to: to, port: port)
             if state.closed[way] == nil { state.closed[way] = [] }
         }
     }
@@ -72,19 +76,24 @@ package final class Fabric: Sendable {
     package func openAll() {
         let waiting = state.withLock { state in
             defer { state.closed = [:] }
-            return state.closed.sorted { ($0.key.from, $0.key.to) < ($1.key.from, $1.key.to) }
+            return state.closed.sorted {
+                ($0.key.from, $0.key.to, $0.key.port ?? 0) < (
+                    $1.key.from, $1.key.to, $1.key.port ?? 0
+                )
+            }
         }
         for job in waiting.flatMap(\.value) { agenda.after(microseconds: 0, job) }
     }
 
-    func isOpen(from: String, to: String) -> Bool {
-        state.withLock { $0.closed[Way(from: from, to: to)] == nil }
+    func isOpen(from: String, to: String, port: UInt16? = nil) -> Bool {
+        state.withLock { $0.closed[Way(from: from, to: to, port: port)] == nil }
     }
 
     /// Runs `job` now, or when the way is open.
-    func pass(from: String, to: String, _ job: @escaping Agenda.Job) {
+    func pass(from: String, to: String, port: UInt16? = nil, _ job: @escaping Agenda.Job) {
         let mustWait = state.withLock { state in
-            let way = Way(from: from, to: to)
+            if state.closed.isEmpty { return false }
+            let way = Way(from: from, to: to, port: port)
             state.closed[way]?.append(job)
             return state.closed[way] != nil
         }

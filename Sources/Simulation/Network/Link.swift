@@ -10,6 +10,8 @@ final class Link: @unchecked Sendable {
     private let fabric: Fabric
     let client: SimulatedConnection
     let server: SimulatedConnection
+    /// Of the server's listener.
+    private let port: UInt16
     let hasSlowReader: Bool
     private(set) var isSevered = false
     /// What waits on the way to the client, in order; nil unless responses are held back.
@@ -20,8 +22,9 @@ final class Link: @unchecked Sendable {
     /// Microseconds that a slow client takes for each piece that comes.
     private static let slowness: ClosedRange<Int64> = 1000...60_000
 
-    init(fabric: Fabric, client: SimulatedConnection, server: SimulatedConnection) {
+    init(fabric: Fabric, client: SimulatedConnection, server: SimulatedConnection, port: UInt16) {
         self.fabric = fabric
+        self.port = port
         self.client = client
         self.server = server
         hasSlowReader = fabric.agenda.chance(percent: fabric.weather.slowReaderPercent)
@@ -106,7 +109,9 @@ final class Link: @unchecked Sendable {
     private func pass(to receiver: SimulatedConnection, _ job: @escaping Agenda.Job) {
         if receiver === client, held?.append(job) != nil { return }
         fabric.pass(from: peer(of: receiver).ownHost, to: receiver.ownHost) { [self] in
-            if !isSevered { job() }
+            fabric.pass(from: client.ownHost, to: server.ownHost, port: port) { [self] in
+                if !isSevered { job() }
+            }
         }
     }
 

@@ -49,6 +49,14 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
 
     package var loops: [any EventLoop] { homes }
 
+    /// Its own, and then those of its companions.
+    var allLoops: [SimulatedLoop] { homes + companions.flatMap(\.allLoops) }
+
+    /// No connection can be made, and each new one is closed at once.
+    var isOutOfDescriptors = false {
+        didSet { for companion in companions { companion.isOutOfDescriptors = isOutOfDescriptors } }
+    }
+
     package func bind(
         to endpoint: Endpoint, name: String, options: ListenerOptions
     ) throws(NetworkError) -> any Listener {
@@ -73,8 +81,12 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
         let connection = makeConnection(
             to: Endpoint(host: client.ownHost, port: UInt16(truncatingIfNeeded: client.id)),
             name, on: homes[accepted % homes.count], options)
-        let link = Link(fabric: fabric, client: client, server: connection)
-        connection.home.post { connection.start(on: link, makeHandler) }
+        let link = Link(fabric: fabric, client: client, server: connection, port: endpoint.port)
+        let isRefused = isOutOfDescriptors
+        connection.home.post {
+            connection.start(on: link, makeHandler)
+            if isRefused { connection.close("too many open files") }
+        }
         return link
     }
 
@@ -100,13 +112,15 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
         let fabric = fabric
         fabric.agenda.after(microseconds: fabric.latency()) { [self] in
             if lifetime.isOver { return }
-            if isEnding {
-                let error = NetworkError.cannotConnect(endpoint, reason: "the process is stopping")
+            if isEnding || isOutOfDescriptors {
+                let reason = isEnding ? "the process is stopping" : "too many open files"
+                let error = NetworkError.cannotConnect(endpoint, reason: reason)
                 return home.post { failed(error) }
             }
             let isReachable =
                 fabric.isOpen(from: host, to: endpoint.host)
                 && fabric.isOpen(from: endpoint.host, to: host)
+                && fabric.isOpen(from: host, to: endpoint.host, port: endpoint.port)
             guard isReachable, let listener = fabric.listener(endpoint) else {
                 let isSilent = fabric.isDark(endpoint.host) || !isReachable
                 fabric.agenda.after(
@@ -124,6 +138,12 @@ package final class SimulatedNetwork: Network, @unchecked Sendable {
             let connection = makeConnection(to: endpoint, "", on: home, options)
             let link = listener.admit(connection)
             home.post { connection.start(on: link, makeHandler) }
+        }
+    }
+
+    package func closeConnections(of listeners: Set<String>, _ reason: String) {
+        for connection in connections where listeners.contains(connection.listenerName) {
+            connection.home.post { connection.close(reason) }
         }
     }
 

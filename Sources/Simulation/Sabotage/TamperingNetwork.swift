@@ -41,6 +41,10 @@ final class TamperingNetwork: Network {
             makeHandler: makeHandler, failed: failed)
     }
 
+    func closeConnections(of listeners: Set<String>, _ reason: String) {
+        inner.closeConnections(of: listeners, reason)
+    }
+
     func shutdown(drainMilliseconds: Int64) { inner.shutdown(drainMilliseconds: drainMilliseconds) }
 
     /// As it is: nothing is wrong between the nodes.

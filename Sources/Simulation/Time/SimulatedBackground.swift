@@ -25,6 +25,8 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
     private var sleepers: [SimulatedThread] = []
     /// Jobs that are not over.
     private var count = 0
+    /// A lane whose jobs take their threads and do not begin, with those jobs.
+    private var stalled: (lane: BackgroundLane, jobs: [Agenda.Job])?
 
     /// Microseconds until a job runs that finds a free thread; now and then a machine is busy.
     private static let latency: ClosedRange<Int64> = 10...3000
@@ -65,7 +67,16 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
         return true
     }
 
+    /// No job of the lane begins until `resume`, as if its threads were blocked.
+    func stall(_ lane: BackgroundLane) { stalled = (lane, []) }
+
+    func resume() { for job in stalled.take()?.jobs ?? [] { agenda.after(microseconds: 0, job) } }
+
     private func begin(_ job: @escaping Agenda.Job, of lane: BackgroundLane, _ index: Int) {
+        if stalled?.lane == lane {
+            stalled?.jobs.append { [self] in begin(job, of: lane, index) }
+            return
+        }
         if lifetime.diskHang.isActive, ![.producing, .requests, .lookup].contains(lane) {
             return lifetime.diskHang.wait { [self] in begin(job, of: lane, index) }
         }
@@ -111,6 +122,6 @@ package final class SimulatedBackground: BackgroundWork, @unchecked Sendable {
     /// The process has ended, and its disk fails: no thread is left in the middle of a job.
     func finish() {
         for thread in sleepers { thread.finish() }
-        sleepers = []
+        (sleepers, stalled) = ([], nil)
     }
 }

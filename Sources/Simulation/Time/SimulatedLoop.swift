@@ -126,6 +126,13 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
 
     // MARK: Turns
 
+    /// Takes no further turn until `resume`, as if its thread were blocked.
+    func stall() { isStalled = true }
+
+    func resume() {
+        if exchange(&isStalled, with: false) { awaitTurn(at: agenda.now) }
+    }
+
     private func awaitTurn(at time: MonotonicTime) {
         let time = max(time, free)
         if let next {
@@ -162,11 +169,8 @@ package final class SimulatedLoop: EventLoop, @unchecked Sendable {
         free = end
         turnBegan = nil
         if lifetime.diskHang.takeStall() {
-            isStalled = true
-            lifetime.diskHang.wait { [self] in
-                isStalled = false
-                awaitTurn(at: agenda.now)
-            }
+            stall()
+            lifetime.diskHang.wait { [self] in resume() }
         } else if !jobs.isEmpty {
             awaitTurn(at: free)
         } else if let deadline = timers.nextDeadline() {

@@ -15,7 +15,7 @@ package struct ApiVersionsRequest: RequestMessage {
     package var clientSoftwareVersion: String = ""
     /// An extension of Apus: asks for `wallClockMs`. Kafka ignores it.
     package var includeWallClock: Bool = false
-    /// An extension of Apus: asks for `diskWaitSeconds`. Kafka ignores it.
+    /// An extension of Apus: asks for `diskWaitSeconds` and `hasController`. Kafka ignores it.
     package var includeDiskWait: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
@@ -76,9 +76,12 @@ package struct ApiVersionsResponse: ResponseMessage {
     package var zkMigrationReady: Bool = false
     /// An extension of Apus: the time of day on the broker, if the request asks for it.
     package var wallClockMs: Int64 = -1
-    /// An extension of Apus: how long the broker has to wait for its slowest disk, if the request
-    /// asks for it.
+    /// An extension of Apus: how long the broker has to wait for its slowest disk or thread, if the
+    /// request asks for it.
     package var diskWaitSeconds: Int32 = 0
+    /// An extension of Apus: the broker is in touch with the active controller, if the request asks
+    /// for it.
+    package var hasController: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -103,6 +106,7 @@ package struct ApiVersionsResponse: ResponseMessage {
                 case 3: zkMigrationReady = try reader.readBool()
                 case 10000: wallClockMs = try reader.readInt64()
                 case 10001: diskWaitSeconds = try reader.readInt32()
+                case 10002: hasController = try reader.readBool()
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -147,6 +151,11 @@ package struct ApiVersionsResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(diskWaitSeconds)
                 tags.add(10001, field.finish())
+            }
+            if hasController {
+                var field = ByteWriter(capacity: 64)
+                field.write(hasController)
+                tags.add(10002, field.finish())
             }
             tags.finish(into: &writer)
         }

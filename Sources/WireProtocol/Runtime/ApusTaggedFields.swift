@@ -99,6 +99,12 @@ package struct BrokerTrouble: Sendable, Equatable {
         case refusedWrites, failedReads, vanishedDirectory, newDirectory
         /// The name is a listener, and the number the seconds that its certificate has left.
         case expiringCertificate
+        /// The name says what has stood still, and the number for how many seconds.
+        case stalled
+        /// The number is a broker that it cannot reach.
+        case unreachableBroker
+        // These have neither.
+        case selfFenced, outOfDescriptors
     }
 
     package let kind: Kind

@@ -1,13 +1,15 @@
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 extension ControllerMachine {
     /// Changes the in-sync sets of partitions as their leaders ask, each for itself.
     ///
     /// A leader that does not know the newest state is told so, and proposes again when it does.
+    ///
+    /// - Parameter doubtful: brokers that do not count as remaining when the sender withdraws.
     package func alterPartition(
-        _ request: AlterPartitionRequest
+        _ request: AlterPartitionRequest, doubtful: Set<BrokerID> = []
     ) -> Decision<AlterPartitionResponse> {
         var response = AlterPartitionResponse()
         let sender = BrokerID(request.brokerId)
@@ -24,7 +26,9 @@ extension ControllerMachine {
                     guard named[topic.topicId, default: []].insert(asked.partitionIndex).inserted
                     else { throw Refusal(.invalidRequest, "The partition is named twice.") }
                     if asked.isWithdrawal {
-                        if let record = try withdrawal(of: sender, asked, of: topic.topicId) {
+                        if let record = try withdrawal(
+                            of: sender, asked, of: topic.topicId, doubtful: doubtful)
+                        {
                             records.append(record)
                         }
                         return

@@ -5,7 +5,8 @@ internal import ApusWireProtocol
 extension ControllerMachine {
     /// The record that removes `sender` from the in-sync set, and elects another leader if it led.
     func withdrawal(
-        of sender: BrokerID, _ asked: AlterPartitionRequest.PartitionData, of topicID: TopicID
+        of sender: BrokerID, _ asked: AlterPartitionRequest.PartitionData, of topicID: TopicID,
+        doubtful: Set<BrokerID>
     ) throws(Refusal) -> MetadataRecord? {
         guard let partition = image.topic(topicID)?[PartitionIndex(asked.partitionIndex)] else {
             throw Refusal(.unknownTopicOrPartition, "There is no such partition.")
@@ -14,7 +15,7 @@ extension ControllerMachine {
         guard partition.partitionEpoch.rawValue == asked.partitionEpoch else {
             throw Refusal(.invalidUpdateVersion, "The partition has changed meanwhile.")
         }
-        guard image.mayWithdraw(sender, from: partition, of: topicID),
+        guard image.mayWithdraw(sender, from: partition, of: topicID, doubtful: doubtful),
             var change = loss(of: sender, by: partition)
         else { throw Refusal(.invalidRequest, "Too few replicas would remain in sync.") }
         return change.record(of: topicID, in: image, .going(sender))

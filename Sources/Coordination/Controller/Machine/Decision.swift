@@ -32,6 +32,8 @@ package struct DecisionContext: Sendable {
     package let isLiving: @Sendable (BrokerID) -> Bool
     /// Whether a broker was heard of since this controller is the active one.
     package let isHeard: @Sendable (BrokerID) -> Bool
+    /// Brokers that may be gone though they are not fenced.
+    package let doubtful: Set<BrokerID>
     /// The voters of the metadata quorum beside this controller.
     package let otherVoters: @Sendable () -> [BrokerID]
     /// That of the metadata log.
@@ -45,6 +47,7 @@ package struct DecisionContext: Sendable {
         random: any RandomSource, nextOffset: Offset,
         isLiving: @escaping @Sendable (BrokerID) -> Bool = { _ in false },
         isHeard: @escaping @Sendable (BrokerID) -> Bool = { _ in true },
+        doubtful: Set<BrokerID> = [],
         otherVoters: @escaping @Sendable () -> [BrokerID] = { [] }, kraftVersion: Int16 = 1,
         unreadyVoters: @escaping @Sendable () -> [BrokerID] = { [] }, balancerStatus: [String] = []
     ) {
@@ -55,6 +58,7 @@ package struct DecisionContext: Sendable {
         self.nextOffset = nextOffset
         self.isLiving = isLiving
         self.isHeard = isHeard
+        self.doubtful = doubtful
         self.otherVoters = otherVoters
     }
 }

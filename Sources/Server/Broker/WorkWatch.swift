@@ -6,25 +6,24 @@ internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusReplication
 internal import ApusRequests
+internal import ApusWireProtocol
 internal import LogCore
 internal import Synchronization
 
-/// Keeps one broker's disk from stopping the cluster. It does nothing in a cluster of one broker.
+/// Lets a broker count as alive only while it does its work. It does nothing in a cluster of one broker.
 ///
-/// Inputs: failed writes, and a probe of each log directory every second. Effects, by the directory's state:
-/// - *full* or *hanging*: its replicas leave the in-sync sets until it recovers (`Withdrawals`).
-/// - *failed*: a heartbeat reports it at once.
+/// Inputs: failed writes, and each second a probe of every log directory and of the threads (`ThreadProbes`). Effects:
+/// - A directory is *full*, *hangs*, or has no descriptor: its replicas leave the in-sync sets until it recovers
+///   (`Withdrawals`). If it is the metadata log's and hangs, the node also resigns as the active controller.
+/// - A directory has *failed*: a heartbeat reports it at once. If it is the metadata log's, the node stops.
+/// - A client loop stands still for four seconds: all replicas leave, and writers are sent elsewhere (`SelfFencing`).
+/// - A loop, a lane or the metadata log stands still for nine seconds: the same, and the broker asks to be fenced.
 ///
-/// The directory of the metadata log has further effects:
-/// - *hanging*: the node resigns as the active controller.
-/// - *hanging*, or without room for metadata, for ten seconds: the broker asks to be fenced.
-/// - *failed*: the node stops.
+/// A wait counts only once most other brokers are known to wait less than half as long (`PeerSurvey`).
 ///
-/// A disk counts as hanging, and the broker asks to be fenced, only once the other brokers' disks are
-/// known to work (`DiskComparison`). For their comparisons this one keeps `Storage.diskWaitSeconds`.
-///
-/// Time is counted in ticks, so that a paused process does not blame its disk.
-final class DiskWatch: Sendable {
+/// It runs on the quorum's loop, whose own silence the controller notices. Time is counted in ticks, so that a paused
+/// process does not blame its disk.
+final class WorkWatch: Sendable {
     private struct Health {
         /// Ticks since the unfinished probe was submitted.
         var probeAge: Int?
@@ -37,31 +36,34 @@ final class DiskWatch: Sendable {
         var roomDelay = 1
         /// Ticks since the directory was last full.
         var wellTicks = 0
+        /// The last probe could not open its file.
+        var lacksDescriptors = false
 
-        var isSlow: Bool { probeAge ?? 0 >= DiskWatch.hangTicks }
+        var isSlow: Bool { probeAge ?? 0 >= WorkWatch.hangTicks }
 
         mutating func tick(isFull: Bool) {
             probeAge = probeAge.map { $0 + 1 }
-            if !isFull, fullTicks > 0 { roomDelay = min(2 * roomDelay, DiskWatch.longestRoomDelay) }
+            if !isFull, fullTicks > 0 { roomDelay = min(2 * roomDelay, WorkWatch.longestRoomDelay) }
             (fullTicks, wellTicks) = isFull ? (fullTicks + 1, 0) : (0, wellTicks + 1)
-            if wellTicks > DiskWatch.longestRoomDelay { roomDelay = 1 }
+            if wellTicks > WorkWatch.longestRoomDelay { roomDelay = 1 }
         }
     }
 
     private final class State {
         var health: [Health]
-        let comparison: DiskComparison
-        /// The directories that were full or hanging at the last check.
+        let survey: PeerSurvey
+        let threads: ThreadProbes
+        /// The directories whose replicas were leaving at the last check.
         var troubled: [Int] = []
         var offlineCount = 0
         /// Ticks for which the metadata log has waited for room.
         var stalledTicks = 0
-        /// The other brokers' disks were found working during the current wait.
+        /// The other brokers were found working during the current wait.
         var othersWork = false
 
-        init(directoryCount: Int, _ comparison: DiskComparison) {
+        init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes) {
             health = Array(repeating: Health(), count: directoryCount)
-            self.comparison = comparison
+            (self.survey, self.threads) = (survey, threads)
         }
     }
 
@@ -71,6 +73,8 @@ final class DiskWatch: Sendable {
     private let storage: Storage
     private let member: MetadataMember
     private let heartbeats: Heartbeats
+    private let fencing: SelfFencing
+    private let liveness: Liveness
     private let withdrawals: LoopBound<Withdrawals>
     /// The index of the directory with the metadata log.
     private let home: Int
@@ -85,27 +89,40 @@ final class DiskWatch: Sendable {
     }
     /// The longest of the current waits, for a probe or for room.
     private var waitTicks: Int {
-        max(onlineHealth.compactMap(\.probeAge).max() ?? 0, state.stalledTicks)
+        max(onlineHealth.compactMap(\.probeAge).max() ?? 0, state.stalledTicks, state.threads.ticks)
+    }
+    /// The broker cannot follow the metadata, or cannot serve some of its clients.
+    private var wantsFence: Bool {
+        state.othersWork
+            && max(state.health[home].probeAge ?? 0, state.stalledTicks, state.threads.ticks)
+                >= Self.fenceTicks
+    }
+    private var isStalled: Bool {
+        wantsFence || state.othersWork && state.threads.loopTicks >= Self.hangTicks
     }
 
     init(
         _ storage: Storage, _ member: MetadataMember, _ heartbeats: Heartbeats,
-        _ partitions: PartitionSet, epoch: BrokerEpoch
+        _ fencing: SelfFencing,
+        _ partitions: PartitionSet, loops: [any EventLoop], epoch: BrokerEpoch
     ) {
         scope = Scope(on: member.quorum.loop)
-        let comparison = DiskComparison(
+        let threads = ThreadProbes(loops: loops, background: storage.world.background, in: scope)
+        let survey = PeerSurvey(
             view: partitions.view,
             network: member.security.brokers(over: member.peers.network.sockets))
         self.storage = storage
         self.member = member
         self.heartbeats = heartbeats
+        self.fencing = fencing
+        liveness = partitions.view.liveness
         withdrawals = LoopBound(
             Withdrawals(
                 node: member.quorum.log.replica.id, epoch: epoch, storage: storage, cluster: member,
                 partitions: partitions), on: scope.loop)
         home = storage.directories.firstIndex { $0.log(MetadataLog.partition) != nil } ?? 0
         bound = LoopBound(
-            State(directoryCount: storage.directories.count, comparison), on: scope.loop)
+            State(directoryCount: storage.directories.count, survey, threads), on: scope.loop)
     }
 
     func start() {
@@ -121,7 +138,7 @@ final class DiskWatch: Sendable {
     func stop() {
         scope.execute { [self] in
             scope.end()
-            state.comparison.close()
+            state.survey.close()
         }
     }
 
@@ -133,6 +150,7 @@ final class DiskWatch: Sendable {
             state.health[index].tick(isFull: directory.isFull)
             if state.health[index].probeAge == nil { probe(index) }
         }
+        state.threads.tick()
         compare()
         reconcile()
     }
@@ -141,17 +159,18 @@ final class DiskWatch: Sendable {
         let wait = waitTicks
         // The last probe counts too: a disk whose every sync is slow does not work between two of them.
         let reported = max(wait, onlineHealth.map(\.lastProbeTicks).max() ?? 0)
-        storage.diskWaitSeconds.store(Int32(clamping: reported), ordering: .relaxed)
+        liveness.waitSeconds.store(Int32(clamping: reported), ordering: .relaxed)
         guard wait >= Self.hangTicks, !state.othersWork else { return }
-        state.comparison.run(against: wait) { [self] found in
+        state.survey.run { [self] responses in
+            let found = 2 * responses.count { 2 * Int($0.diskWaitSeconds) < wait } > responses.count
             // The wait may have ended meanwhile.
             guard scope.isOpen, isActive, waitTicks >= wait else { return }
             state.othersWork = found
             if !found, wait == Self.hangTicks {
                 storage.world.log(
                     .warn,
-                    "a log directory has not been written for \(wait) s; this broker keeps its "
-                        + "partitions until the disks of most other brokers are known to work")
+                    "a log directory or a thread has not responded for \(wait) s; this broker keeps its "
+                        + "partitions until most other brokers are known to work")
             }
             reconcile()
         }
@@ -163,9 +182,10 @@ final class DiskWatch: Sendable {
         let directory = storage.directories[index]
         let checksRoom = state.health[index].fullTicks >= state.health[index].roomDelay
         let isTaken = scope.submit(to: .probing, of: storage.world.background) {
-            directory.probe()
-            if checksRoom { directory.checkRoom() }
-        } then: { [self] in
+            defer { if checksRoom { directory.checkRoom() } }
+            return directory.probe()
+        } then: { [self] hasDescriptor in
+            state.health[index].lacksDescriptors = !hasDescriptor
             let ticks = state.health[index].probeAge.take()
             state.health[index].lastProbeTicks = ticks ?? 0
             reconcile()
@@ -178,16 +198,18 @@ final class DiskWatch: Sendable {
         if state.othersWork, waitTicks < Self.hangTicks { state.othersWork = false }
         let directories = storage.directories
         let now = directories.indices.filter {
-            !directories[$0].isOffline && (directories[$0].isFull || hangs($0))
+            !directories[$0].isOffline && trouble(of: $0) != nil
         }
         logChanges(to: now)
         state.troubled = now
         if hangs(home) { member.quorum.resign(because: "its disk does not respond") }
+        if wantsFence { member.quorum.resign(because: "it is stalled") }
         withdrawals.value.reconcile(troubled: state.troubled)
-
-        let wantsFence =
-            state.othersWork
-            && max(state.health[home].probeAge ?? 0, state.stalledTicks) >= Self.fenceTicks
+        fencing.set(.stalled, isStalled)
+        let lacksDescriptors = onlineHealth.contains(where: \.lacksDescriptors)
+        liveness.report(
+            state.threads.stalls(ofAtLeast: Self.hangTicks)
+                + (lacksDescriptors ? [BrokerTrouble(.outOfDescriptors, "")] : []))
         if wantsFence != heartbeats.wantsFence || storage.offlineCount != state.offlineCount {
             (heartbeats.wantsFence, state.offlineCount) = (wantsFence, storage.offlineCount)
             heartbeats.beat()
@@ -197,10 +219,23 @@ final class DiskWatch: Sendable {
         }
     }
 
+    /// Why a directory's replicas leave the in-sync sets; nil if they need not.
+    private func trouble(of index: Int) -> String? {
+        if hangs(index) { return "does not respond" }
+        if storage.directories[index].isFull { return "is full" }
+        if state.health[index].lacksDescriptors { return "has no file descriptor left" }
+        guard isStalled else { return nil }
+        let stall =
+            state.threads.stalls(ofAtLeast: Self.hangTicks).first?.name ?? "the metadata log"
+        return "is not served, because \(stall) stands still"
+    }
+
     /// Takes back every effect if this broker has become the only one: nobody can take its place.
     private func standDown() {
         (state.troubled, state.stalledTicks, state.othersWork) = ([], 0, false)
         withdrawals.value.reconcile(troubled: [])
+        fencing.set(.stalled, false)
+        liveness.report([])
         if exchange(&heartbeats.wantsFence, with: false) { heartbeats.beat() }
     }
 
@@ -209,7 +244,7 @@ final class DiskWatch: Sendable {
             storage.world.log(
                 .warn,
                 "log directory \(storage.directories[index].path) "
-                    + (hangs(index) ? "does not respond" : "is full")
+                    + (trouble(of: index) ?? "")
                     + ": its replicas leave the in-sync sets that can do without them")
         }
         for index in state.troubled

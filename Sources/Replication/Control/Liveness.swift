@@ -1,0 +1,92 @@
+package import ApusMetadata
+package import ApusPrimitives
+package import ApusWireProtocol
+package import Synchronization
+
+/// What this broker knows of its own condition and of its links, apart from the metadata.
+///
+/// Callable from any thread. It takes no other lock, so a thread that hangs cannot hold it up.
+package final class Liveness: Sendable {
+    /// Why other brokers may lead this one's partitions without its knowing.
+    package enum Doubt: Sendable {
+        case cutOff, stalled
+    }
+
+    private struct State {
+        var doubts: Set<Doubt> = []
+        var troubles: [BrokerTrouble] = []
+        /// For each follower that should fetch, the ticks since it did.
+        var followers: [BrokerID: Int] = [:]
+        var unreachable: Set<BrokerID> = []
+    }
+
+    /// How long the broker has to wait for its slowest disk or thread.
+    package let waitSeconds = Atomic<Int32>(0)
+    /// Whether it has been in touch with the active controller in the last second.
+    package let hasController = Atomic(false)
+    private let fenced = Atomic(false)
+    private let state = Guarded(State())
+
+    package init() {}
+
+    // MARK: This broker
+
+    /// The broker sends writers elsewhere.
+    @inline(__always) package var isSelfFenced: Bool { fenced.load(ordering: .relaxed) }
+
+    /// Returns whether this has changed `isSelfFenced`.
+    package func set(_ doubt: Doubt, _ holds: Bool) -> Bool {
+        state.withLock { state in
+            if holds { state.doubts.insert(doubt) } else { state.doubts.remove(doubt) }
+            let isFenced = !state.doubts.isEmpty
+            return fenced.exchange(isFenced, ordering: .relaxed) != isFenced
+        }
+    }
+
+    /// Replaces what the health check is told of threads and descriptors.
+    package func report(_ troubles: [BrokerTrouble]) { state.withLock { $0.troubles = troubles } }
+
+    package var troubles: [BrokerTrouble] {
+        state.withLock { state in
+            state.troubles + (isSelfFenced ? [BrokerTrouble(.selfFenced, "")] : [])
+                + state.unreachable.sorted().map {
+                    BrokerTrouble(.unreachableBroker, "", Int64($0.rawValue))
+                }
+        }
+    }
+
+    // MARK: Other brokers
+
+    package func noteFetch(by follower: BrokerID) { state.withLock { $0.followers[follower]? = 0 } }
+
+    /// Counts one tick for the followers that should fetch, and forgets all others.
+    ///
+    /// - Returns: the ticks since each one fetched.
+    func tick(expecting followers: Set<BrokerID>) -> [BrokerID: Int] {
+        state.withLock { state in
+            let before = state.followers
+            state.followers = Dictionary(
+                uniqueKeysWithValues: followers.map { ($0, (before[$0] ?? 0) + 1) })
+            return state.followers
+        }
+    }
+
+    func reaches(_ broker: BrokerID) -> Bool { state.withLock { !$0.unreachable.contains(broker) } }
+
+    func note(_ broker: BrokerID, isReached: Bool) {
+        state.withLock { state in
+            if isReached {
+                state.unreachable.remove(broker)
+            } else {
+                state.unreachable.insert(broker)
+            }
+        }
+    }
+}
+
+extension PartitionImage {
+    /// Whether a clean election could take the partition from this broker.
+    package func hasSuccessor(of broker: BrokerID) -> Bool {
+        (isr + eligibleLeaderReplicas).contains { $0 != broker }
+    }
+}
