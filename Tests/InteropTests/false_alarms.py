@@ -24,6 +24,11 @@ ALARMS = {
     "silent brokers": "does not respond: it leaves the in-sync sets",
     "fencings": "it is fenced",
     "disks that hang": "does not respond: its replicas leave",
+    "stalled threads": "stands still: its replicas leave",
+    "silent followers": "do not fetch",
+    "handovers": "no follower fetches",
+    "unreachable brokers": "cannot reach broker",
+    "self-fencings": "it disconnects writers",
 }
 ELECTION = re.compile(r"leads the metadata quorum, in epoch (\d+)")
 
