@@ -9,7 +9,8 @@ extension ClusterFacts {
             Finding(
                 label: "down", subject: "Broker \($0)",
                 sentence:
-                    "broker \($0) is fenced; start it, or remove it with apus broker decommission")
+                    "broker \($0) is fenced; if it runs, its log says why. Otherwise start it, or remove it "
+                    + "with apus broker decommission")
         }
         let unchecked = uncheckedBrokers.sorted().map {
             Finding(

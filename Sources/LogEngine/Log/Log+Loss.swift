@@ -17,6 +17,13 @@ extension Log {
         }
     }
 
+    /// Has the next start take the log as it finds it: with its gaps, or with the files that were restored.
+    package func forgetGaps() {
+        context.inventory?.update(topicPartition) { entry, loss in
+            if !loss.gaps.isEmpty { (entry, loss.start, loss.middle) = (nil, nil, []) }
+        }
+    }
+
     /// For a log that has just been loaded.
     ///
     /// - Parameter isLeftByKafka: Kafka crashed here, perhaps before it had written a checkpoint.

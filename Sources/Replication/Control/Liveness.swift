@@ -10,6 +10,8 @@ package final class Liveness: Sendable {
     /// Why other brokers may lead this one's partitions without its knowing.
     package enum Doubt: Sendable {
         case cutOff, stalled
+        /// Every other broker refuses connections, so they have probably ended.
+        case alone
     }
 
     private struct State {
@@ -33,6 +35,11 @@ package final class Liveness: Sendable {
 
     /// The broker sends writers elsewhere.
     @inline(__always) package var isSelfFenced: Bool { fenced.load(ordering: .relaxed) }
+
+    /// It also sends readers elsewhere that have read everything.
+    @inline(__always) package var movesReaders: Bool {
+        isSelfFenced && state.withLock { $0.doubts != [.alone] }
+    }
 
     /// Returns whether this has changed `isSelfFenced`.
     package func set(_ doubt: Doubt, _ holds: Bool) -> Bool {

@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// - As a follower it does not fetch, so it cannot join the in-sync set. Its log is replaced by an empty one,
 ///   unless the leader lacks those records too.
 /// - It leads only if no whole replica can, and hands over once others are in sync (`Withdrawals`). Until then it
-///   keeps consumers from skipping a gap, and followers from deleting what it lacks.
+///   keeps consumers from skipping a gap, coordinators from loading, and followers from deleting what it lacks.
 /// - A sole replica serves what it has.
 extension Partition {
     /// Those that another replica may be able to fill.
@@ -16,10 +16,21 @@ extension Partition {
     }
 
     /// Has a consumer retry where another replica may have records that this one has lost.
-    func requireNoGap(at offset: Offset, _ state: inout State) throws(Refusal) {
-        guard gaps(&state).contains(where: { $0.contains(offset) }) else { return }
-        throw Refusal(.kafkaStorageError, "this replica of \(id) has lost offset \(offset)")
+    /// Committed records wait for a later gap too, which may have had the marker that aborted them.
+    func requireNoGap(at offset: Offset, _ isolation: Isolation, _ state: inout State)
+        throws(Refusal)
+    {
+        let gap = gaps(&state).first {
+            isolation == .committed ? offset < $0.upperBound : $0.contains(offset)
+        }
+        guard let gap else { return }
+        throw Refusal(
+            .kafkaStorageError,
+            "this replica of \(id) has lost offset \(max(offset, gap.lowerBound))")
     }
+
+    /// Whether a coordinator must wait for another replica. Known once the log has been opened.
+    package var hasGaps: Bool { withState { !gaps(&$0).isEmpty } }
 
     /// Where the log would start if it had lost nothing.
     func startBeforeLoss(_ start: Offset, _ state: inout State) -> Offset {

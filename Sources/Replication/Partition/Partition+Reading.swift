@@ -72,7 +72,7 @@ extension Partition {
             if !state.machine.isLeading || state.machine.mustStartEpoch {
                 _ = try? state.log.logEndOffset
             }
-            try requireNoGap(at: offset, &state)
+            try requireNoGap(at: offset, isolation, &state)
             do throws(LogError) {
                 let committed = try highWatermark(&state)
                 switch isolation {

@@ -102,20 +102,27 @@ package final class Storage: Sendable {
         func led(_ id: TopicPartition) -> Partition? {
             try? view.partition(id.topic, id.partition.rawValue)
         }
+        acceptSoleLosses(view.image)
         for directory in directories where !directory.isOffline {
             let trimmed = directory.housekeeping(now: now ?? world.clock.wall()) {
                 now != nil && led($0) != nil
             }
             // The followers of an idle partition would not ask for its new start.
             for id in trimmed { led(id)?.wakeAll() }
-            for id in directory.losses.keys.sorted()
-            where view.image.partition(id)?.replicas.count == 1 {
-                directory.log(id)?.acceptGaps()
-            }
             do throws(LogError) {
                 try directory.writeCheckpoints()
             } catch {
                 world.log(.error, "cannot write the checkpoints of \(directory.path): \(error)")
+            }
+        }
+    }
+
+    /// A loss that no other replica can make up for is reported until the broker stops, and not again.
+    package func acceptSoleLosses(_ image: MetadataImage) {
+        for directory in directories {
+            for id in directory.losses.keys.sorted() where image.partition(id)?.replicas.count == 1
+            {
+                directory.log(id)?.forgetGaps()
             }
         }
     }

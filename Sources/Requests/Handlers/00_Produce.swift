@@ -145,7 +145,7 @@ final class ProduceHandler: Sendable {
         return true
     }
 
-    static let selfFenced = "this broker has fenced itself, and the writer must find the new leader"
+    static let selfFenced = "this broker has fenced itself, and the client must find the new leader"
 
     @inline(__always) private func begin(
         _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,

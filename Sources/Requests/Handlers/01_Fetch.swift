@@ -26,6 +26,7 @@ package import ApusWireProtocol
 ///   watermark that they know; with `replica.selector.class` leaders name the replica in a consumer's rack.
 /// - A consumer's fetch whose partitions take long to read, as when their indexes are not cached, leaves the
 ///   event loop for the rest of them.
+/// - A broker that has fenced itself disconnects a consumer that waits, so that it looks for the new leader.
 /// - A consumer that is over its quota is answered at once, without records.
 /// - Records that come from the disk are checked before they are sent, and so are those that a reader was
 ///   last sent when it goes back or out of range (`ReadChecks`). Damaged records are never sent.
@@ -35,6 +36,8 @@ struct FetchHandler: RequestHandler {
     /// A follower's first request names all that it follows, and must not wait for what clients ask.
     static let elementsOnLoop = 20_000
     private static let millisecondsOnLoop: Int64 = 2
+    /// Until a broker that has fenced itself disconnects a consumer. One that stops at the end has left by then.
+    private static let partingMilliseconds: Int64 = 2000
 
     let view: CurrentView
     let sessions: FetchSessions
@@ -101,6 +104,16 @@ struct FetchHandler: RequestHandler {
         if !isTaken { readRest(reading, outcome) }
     }
 
+    @inline(never) private func disconnectSoon(_ connection: any Connection) {
+        let loop = connection.loop
+        loop.enter { [view] in
+            _ = loop.schedule(at: loop.now.adding(milliseconds: Self.partingMilliseconds)) {
+                [weak connection] in
+                if view.liveness.movesReaders { connection?.finish(ProduceHandler.selfFenced) }
+            }
+        }
+    }
+
     private func answerOrPark(
         _ call: Call<FetchResponse>, _ reading: FetchReading, _ outcome: inout FetchOutcome,
         maxWait: Int32
@@ -112,6 +125,7 @@ struct FetchHandler: RequestHandler {
         let parked = ParkedFetch(
             call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
         let loop = call.connection.loop
+        if reading.follower == nil, view.liveness.movesReaders { disconnectSoon(call.connection) }
         loop.enter {
             parked.park(until: loop.now.adding(milliseconds: Int64(max(maxWait, 0))))
         }

@@ -31,6 +31,8 @@ struct ShareFetchHandler: RequestHandler {
     /// `fetch.max.bytes`
     let maxBytes: Int
 
+    static func writtenTopic(_: ShareFetchRequest) -> String? { CoordinatorTopic.shareStates }
+
     func handle(_ request: ShareFetchRequest, _ call: Call<ShareFetchResponse>) {
         let loop = call.connection.loop
         let parsed = Result { () throws(Refusal) in try ShareRequest(request) }

@@ -17,6 +17,8 @@ struct ShareAcknowledgeHandler: RequestHandler {
 
     let shares: ShareLeader
 
+    static func writtenTopic(_: ShareAcknowledgeRequest) -> String? { CoordinatorTopic.shareStates }
+
     func handle(_ request: ShareAcknowledgeRequest, _ call: Call<ShareAcknowledgeResponse>) {
         let parsed = Result { () throws(Refusal) in try ShareRequest(request) }
         call.connection.loop.enter { [self] in

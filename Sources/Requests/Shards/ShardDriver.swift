@@ -200,6 +200,9 @@ extension ShardDriver where Shard: ~Copyable {
 
     private func loaded(_ result: Result<LoadedShard<Shard>, LogReadError>, from log: Log) {
         switch result {
+        case .success where partition.hasGaps:
+            let reason = "records are missing that another replica may have"
+            loadLater(after: .log(.corrupt(file: "\(partition.id)", position: 0, reason: reason)))
         case .success(let loaded):
             do throws(LogError) {
                 // What was read last may not be committed yet, and may be lost with this leader: no

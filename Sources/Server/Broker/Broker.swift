@@ -210,12 +210,7 @@ package final class Broker: Sendable {
     ///
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
-        watches?.stopWatchingItself()
-        if let heartbeats {
-            let lingering = Lingering(view.now, member, now: storage.world.clock.wall())
-            _ = network.wait { heartbeats.end($0) }
-            _ = network.wait { lingering.wait($0) }
-        }
+        if let heartbeats, let watches { handOver(heartbeats, watches) }
         metrics?.stop()
         housekeeping.stop()
         compaction.stop()
@@ -228,7 +223,24 @@ package final class Broker: Sendable {
         longPolls.end()
         network.shutdown(drainMilliseconds: 2000)
         member.stop()
+        storage.acceptSoleLosses(view.now.image)
         return member.quorum.log.reserve.lend { storage.close(brokerEpoch: epoch) }
+    }
+
+    /// Has the leaderships moved, and lets clients learn of it (`Lingering`).
+    private func handOver(_ heartbeats: Heartbeats, _ watches: ClusterWatches) {
+        var lingering = Lingering(view.now, member, now: storage.world.clock.wall())
+        if lingering.leadsCoordinator {
+            watches.withdraw()
+            _ = network.wait { [lingering] in lingering.waitForHandover($0) }
+            if !lingering.leadsCoordinator {
+                _ = network.wait { [lingering] in lingering.wait($0) }
+                lingering = Lingering(view.now, member, now: storage.world.clock.wall())
+            }
+        }
+        watches.stopWatchingItself()
+        _ = network.wait { heartbeats.end($0) }
+        _ = network.wait { [lingering] in lingering.wait($0) }
     }
 }
 

@@ -27,7 +27,10 @@ struct ClusterWatches: Sendable {
         lag.start(every: configuration.replicaLagMilliseconds / 2)
     }
 
-    /// Before the broker hands over.
+    /// Has the broker leave the in-sync sets that can do without it, for good.
+    func withdraw() { work.withdraw() }
+
+    /// Before the broker asks to shut down.
     func stopWatchingItself() {
         work.stop()
         fencing.stop()

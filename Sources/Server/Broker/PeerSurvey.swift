@@ -29,26 +29,28 @@ final class PeerSurvey {
             loop: network.loops[0], clientID: "apus-survey-\(configuration.nodeID)")
     }
 
-    /// Calls `done` with the responses that came in time. Does nothing while an earlier survey runs.
-    func run(_ done: @escaping ([ApiVersionsResponse]) -> Void) {
+    /// Calls `done` with the responses that came in time, and whether all brokers refused the connection. Does
+    /// nothing while an earlier survey runs.
+    func run(_ done: @escaping (_ responses: [ApiVersionsResponse], _ allRefused: Bool) -> Void) {
         if isRunning { return }
         // Fenced brokers too: the metadata may stand still for as long as the trouble lasts.
         let others = view.now.image.brokers.values.filter { $0.id != node }
             .sorted { ($0.isFenced ? 1 : 0, $0.id) < ($1.isFenced ? 1 : 0, $1.id) }
         let links = others.prefix(Self.peerLimit).compactMap { peers.link(to: $0.id) }
-        if links.isEmpty { return done([]) }
+        if links.isEmpty { return done([], true) }
         isRunning = true
         var request = ApiVersionsRequest.ofThisNode
         request.includeDiskWait = true
-        var open = links.count
+        var (open, refusals) = (links.count, 0)
         var responses: [ApiVersionsResponse] = []
         for link in links {
             link.call(request, within: Self.timeoutMilliseconds) { [self] result in
                 if let response = try? result.get() { responses.append(response) }
+                if case .failure(.refused) = result { refusals += 1 }
                 open -= 1
                 if open > 0 { return }
                 isRunning = false
-                done(responses)
+                done(responses, refusals == links.count)
             }
         }
     }

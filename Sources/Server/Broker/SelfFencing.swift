@@ -12,7 +12,8 @@ internal import Synchronization
 /// Sends writers elsewhere while other brokers may lead this one's partitions without its knowing.
 ///
 /// Clients ask for metadata on the connections that they have, so an error would not move them. The broker closes all
-/// connections when it fences itself, and afterwards each one that writes (`Liveness.isSelfFenced`). Reads go on.
+/// connections when it fences itself, and afterwards each one that writes (`Liveness.isSelfFenced`). Reads go on,
+/// but a consumer that waits for new records is disconnected too, unless this is the last survivor.
 ///
 /// It does so while it is *stalled* (`WorkWatch`) or *cut off*. Cut off means that it has had no controller for as long
 /// as the controller waits for a silent broker, and that either no other broker responds, or one that has a controller
@@ -68,9 +69,15 @@ final class SelfFencing: Sendable {
     func set(_ doubt: Liveness.Doubt, _ holds: Bool) {
         guard isEnabled, view.liveness.set(doubt, holds) else { return }
         guard holds else { return log(.info, "this broker takes writers again") }
-        let reason = "this broker is \(doubt == .cutOff ? "cut off from its cluster" : "stalled")"
+        let reason = "this broker is \(doubt == .stalled ? "stalled" : "cut off from its cluster")"
         log(.warn, "\(reason): it disconnects writers, so that they find the new leaders")
         network.closeConnections(of: Set(view.now.settings.listeners.map(\.name)), reason)
+    }
+
+    private func setLink(_ doubt: Liveness.Doubt?) {
+        // The new one first, so that the broker stays fenced in between.
+        if let doubt { set(doubt, true) }
+        for other in [Liveness.Doubt.cutOff, .alone] where other != doubt { set(other, false) }
     }
 
     private func tick() {
@@ -79,21 +86,20 @@ final class SelfFencing: Sendable {
         askQuorum()
         if hasController || view.now.image.brokers.count < 2 {
             (state.ticksWithoutController, state.leftBehindCount) = (0, 0)
-            return set(.cutOff, false)
+            return setLink(nil)
         }
         view.liveness.hasController.store(false, ordering: .relaxed)
         state.ticksWithoutController += 1
         // The quorum has taken some time to notice, and so will the survey.
         guard isEnabled, state.ticksWithoutController >= patienceTicks - 1 else { return }
-        state.survey.run { [self] responses in
+        state.survey.run { [self] responses, allRefused in
             guard scope.isOpen, state.ticksWithoutController > 0,
                 !sawController.load(ordering: .relaxed)
             else { return }
             state.leftBehindCount =
                 responses.contains(where: \.hasController) ? state.leftBehindCount + 1 : 0
-            set(
-                .cutOff,
-                responses.isEmpty || state.leftBehindCount > (view.liveness.isSelfFenced ? 0 : 1))
+            let isLeftBehind = state.leftBehindCount > (view.liveness.isSelfFenced ? 0 : 1)
+            setLink(allRefused ? .alone : responses.isEmpty || isLeftBehind ? .cutOff : nil)
         }
     }
 

@@ -21,10 +21,9 @@ final class ThreadProbes {
         }
     }
 
-    /// Jobs of the other lanes may take long for good reasons, and no acknowledgement waits for them.
+    /// Jobs of the other lanes may take long for good reasons, or clients decide how many there are.
     private static let lanes: [(BackgroundLane, String)] = [
         (.quorum, "quorum"), (.publication, "publication"), (.durability, "durability"),
-        (.producing, "producing"),
     ]
 
     private let scope: Scope

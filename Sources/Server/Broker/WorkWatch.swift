@@ -60,6 +60,7 @@ final class WorkWatch: Sendable {
         var stalledTicks = 0
         /// The other brokers were found working during the current wait.
         var othersWork = false
+        var isStopping = false
 
         init(directoryCount: Int, _ survey: PeerSurvey, _ threads: ThreadProbes) {
             health = Array(repeating: Health(), count: directoryCount)
@@ -135,6 +136,14 @@ final class WorkWatch: Sendable {
         scope.execute { [self] in tick() }
     }
 
+    /// The broker is about to stop: all its replicas leave the in-sync sets.
+    func withdraw() {
+        scope.execute { [self] in
+            state.isStopping = true
+            reconcile()
+        }
+    }
+
     func stop() {
         scope.execute { [self] in
             scope.end()
@@ -161,7 +170,7 @@ final class WorkWatch: Sendable {
         let reported = max(wait, onlineHealth.map(\.lastProbeTicks).max() ?? 0)
         liveness.waitSeconds.store(Int32(clamping: reported), ordering: .relaxed)
         guard wait >= Self.hangTicks, !state.othersWork else { return }
-        state.survey.run { [self] responses in
+        state.survey.run { [self] responses, _ in
             let found = 2 * responses.count { 2 * Int($0.diskWaitSeconds) < wait } > responses.count
             // The wait may have ended meanwhile.
             guard scope.isOpen, isActive, waitTicks >= wait else { return }
@@ -204,7 +213,7 @@ final class WorkWatch: Sendable {
         state.troubled = now
         if hangs(home) { member.quorum.resign(because: "its disk does not respond") }
         if wantsFence { member.quorum.resign(because: "it is stalled") }
-        withdrawals.value.reconcile(troubled: state.troubled)
+        withdrawals.value.reconcile(troubled: state.isStopping ? Array(directories.indices) : now)
         fencing.set(.stalled, isStalled)
         let lacksDescriptors = onlineHealth.contains(where: \.lacksDescriptors)
         liveness.report(

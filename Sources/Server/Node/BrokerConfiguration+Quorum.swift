@@ -42,10 +42,11 @@ extension BrokerConfiguration {
     /// Seconds for which a leader's commits wait for a follower that sends no Fetch.
     var followerSilenceSeconds: Int {
         let lag = replicaLagMilliseconds
-        guard let silenceTimeout, !isSet("replica.lag.time.max.ms") else {
-            return Self.seconds(lag)
-        }
-        return Self.seconds(min(3 * silenceTimeout, lag))
+        if isSet("replica.lag.time.max.ms") { return Self.seconds(lag) }
+        // By then the controller has dealt with a follower that hangs.
+        let wait =
+            silenceTimeout.map { 3 * $0 } ?? layers.values.int64("broker.session.timeout.ms") + 2000
+        return Self.seconds(min(wait, lag))
     }
 
     /// Rounded up, and at least 2, because a healthy peer may need up to a second.

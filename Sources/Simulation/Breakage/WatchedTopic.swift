@@ -150,12 +150,13 @@ final class WatchedTopic {
     }
 
     func fetch(
-        from position: Int64, on replica: SimulatedNode
+        from position: Int64, on replica: SimulatedNode, isolation: Int8 = 0
     ) throws(Violation) -> FetchResponse.PartitionData? {
         var part = FetchRequest.FetchPartition()
         (part.fetchOffset, part.partitionMaxBytes) = (position, 1 << 20)
         var request = FetchRequest()
         (request.maxBytes, request.minBytes, request.maxWaitMs) = (1 << 20, 1, 100)
+        request.isolationLevel = isolation
         // A follower serves a consumer that names its rack.
         (request.sessionEpoch, request.rackId) = (-1, "any")
         request.topics = [.with { ($0.topic, $0.partitions) = (Self.name, [part]) }]

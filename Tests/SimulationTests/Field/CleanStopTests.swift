@@ -24,6 +24,9 @@ struct CleanStopTests {
         try field.scene.pass(milliseconds: 1500)
         try #require(!field.node(id).isDown)
         #expect(try code(at: id) == ErrorCode.notCoordinator.rawValue)
+        let listed = try field.call(id % 3 + 1, MetadataRequest(), version: 9)?.brokers.map(
+            \.nodeId)
+        #expect(listed?.contains(id) == true, "librdkafka drops a broker that is not listed")
         try field.scene.within(10_000, "it stops") { field.node(id).isDown }
     }
 

@@ -86,6 +86,26 @@ struct HalfAliveTests {
         #expect(troubles?.map(\.kind.rawValue).contains("selfFenced") == true)
     }
 
+    @Test(
+        "a consumer that waits for records is disconnected, except on a last survivor",
+        arguments: [false, true])
+    func waitingConsumer(isLastSurvivor: Bool) throws {
+        let field = try Field()
+        if isLastSurvivor {
+            for node in field.followers { node.kill() }
+        } else {
+            try field.cutOffLeader()
+        }
+        try field.scene.pass(milliseconds: 7000)
+        let before = field.scene.fabric.links.filter {
+            $0.isWhole && $0.server.ownHost == field.leader.host
+        }
+        #expect(try field.topic.fetch(from: 3, on: field.leader)?.errorCode == 0)
+        try field.scene.pass(milliseconds: 3000)
+        let clients = before.filter { $0.client.ownHost == ClusterScene.clientHost }
+        #expect(clients.map(\.isWhole) == [isLastSurvivor])
+    }
+
     @Test("brokers that have lost only their controllers go on")
     func withoutControllers() throws {
         let field = try Field(.dedicated)
@@ -107,12 +127,16 @@ struct HalfAliveTests {
         }
     }
 
-    @Test("a follower that cannot fetch stays in sync for replica.lag.time.max.ms, if that is set")
-    func chosenLag() throws {
-        let field = try Field(settings: ["replica.lag.time.max.ms=20000"])
+    @Test(
+        "a follower that cannot fetch stays in sync for as long as the operator has chosen",
+        arguments: [
+            ("replica.lag.time.max.ms=20000", 20_000), ("broker.session.timeout.ms=9000", 11_000),
+        ])
+    func chosenWait(setting: String, milliseconds: Int64) throws {
+        let field = try Field(settings: [setting])
         field.scene.fabric.close(from: field.followers[0].host, to: field.leader.host, port: 9092)
         #expect(try field.leaderTakesWrite())
-        try field.scene.pass(milliseconds: 18_000)
+        try field.scene.pass(milliseconds: milliseconds - 2000)
         #expect(field.inSync.count == 3)
         try field.scene.pass(milliseconds: 4000)
         #expect(field.inSync == [field.leader.id, field.followers[1].id])

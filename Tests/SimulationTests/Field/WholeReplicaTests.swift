@@ -108,6 +108,92 @@ struct WholeReplicaTests {
         try cluster.waitUntilHealthy()
     }
 
+    @Test("a sole replica keeps files that are restored after it has reported their loss")
+    func restored() throws {
+        let cluster = try WatchedCluster(settings: ["log.retention.check.interval.ms=1000"])
+        let node = cluster.brokers[0]
+        let topic = try WatchedTopic(in: cluster, on: [node], minimumInSync: 1)
+        try topic.write(18)
+        try cluster.stop([node])
+        let whole = node.content
+        node.change { Self.kind("oldest.*").suffer(.removed, on: &$0) }
+        let removed = whole.paths.filter { node.content.content($0) == nil }
+        try start([node], of: cluster)
+        try cluster.scene.pass(milliseconds: 2500)
+        try cluster.stop([node])
+        node.change { disk in
+            for path in removed { disk.replace(path, with: whole.content(path) ?? []) }
+        }
+        try start([node], of: cluster)
+        try cluster.waitUntilHealthy()
+        try topic.requireRecords(on: node)
+    }
+
+    @Test(
+        "a replica with a gap serves no committed read before it, for the gap may hold an abort marker"
+    )
+    func committedBeforeGap() throws {
+        let cluster = try WatchedCluster(.dedicated)
+        let topic = try WatchedTopic(in: cluster, on: cluster.brokers)
+        let node = cluster.brokers[0]
+        try topic.write(18)
+        for broker in cluster.brokers.reversed() { try cluster.stop([broker]) }
+        node.change { Self.kind("middle.*").suffer(.removed, on: &$0) }
+        try start([node], of: cluster)
+        #expect(try topic.fetch(from: 0, on: node)?.errorCode == 0)
+        let committed = try topic.fetch(from: 0, on: node, isolation: 1)
+        #expect(committed?.errorCode == ErrorCode.kafkaStorageError.rawValue)
+    }
+
+    @Test("a coordinator does not load a log with a gap")
+    func coordinatorWithGap() throws {
+        let cluster = try WatchedCluster(
+            .dedicated,
+            settings: ["offsets.topic.num.partitions=1", "offsets.topic.segment.bytes=300"])
+        _ = try WatchedTopic(in: cluster, on: cluster.brokers)
+        var node: SimulatedNode?
+        func commit(_ group: String) throws(Violation) {
+            try cluster.until { () throws(Violation) in
+                let search = FindCoordinatorRequest.with { $0.key = group }
+                let id = try cluster.call(cluster.anyBroker, search, version: 3)?.nodeId
+                node = cluster.brokers.first { Int32($0.id) == id }
+                let request = OffsetCommitRequest(7, of: WatchedTopic.name, for: group)
+                let code = try cluster.call(node, request, version: 8)?.topics.first?.partitions
+                    .first?.errorCode
+                return code == 0 ? nil : "no commit"
+            }
+        }
+        for number in 0..<10 { try commit("group-\(number)") }
+        let leader = try #require(node)
+        let others = cluster.brokers.filter { $0 !== leader }
+        try cluster.stop(others)
+        try commit("last")
+        try cluster.stop([leader])
+        leader.change { FileKind("/data/__consumer_offsets-0/oldest.*").suffer(.removed, on: &$0) }
+        // The followers cannot catch up, so it goes on leading.
+        for other in others {
+            cluster.scene.fabric.close(from: other.host, to: leader.host, port: 9092)
+        }
+        try start(cluster.brokers, of: cluster)
+        var question = OffsetFetchRequest()
+        (question.groupId, question.topics) = ("group-0", nil)
+        func offsets(at broker: SimulatedNode) throws(Violation) -> [Int64]? {
+            guard let response = try cluster.call(broker, question, version: 7),
+                response.errorCode == 0
+            else { return nil }
+            return response.topics.flatMap(\.partitions).map(\.committedOffset)
+        }
+        for _ in 0..<10 {
+            try cluster.scene.pass(milliseconds: 300)
+            #expect(try offsets(at: leader) == nil)
+        }
+        cluster.scene.fabric.openAll()
+        try cluster.until { () throws(Violation) in
+            for broker in cluster.brokers where try offsets(at: broker) == [7] { return nil }
+            return "no coordinator has the offset"
+        }
+    }
+
     @Test("a replica that cannot be refilled yet stays incomplete over restarts, and is reported")
     func remembered() throws {
         let cluster = try WatchedCluster(.dedicated)
