@@ -97,7 +97,7 @@ final class TopicQueue: @unchecked Sendable {
     @safe @exclusivity(unchecked) var partitions: [PartitionQueue] = []
     /// 0 until the first metadata, and again once the metadata of an unused topic is too old.
     @safe @exclusivity(unchecked) var count = 0
-    /// Callers that wait for the first metadata, in order.
+    /// Callers that wait for the first metadata, or for a partition that it lacks, in order.
     var waiters: [ProducerMachine.WaitID] = []
 
     var isBeingLookedUp = false

@@ -16,7 +16,12 @@ extension ProducerMachine {
         let topic: TopicQueue
         /// nil if the caller only waits for the topic's metadata.
         let pending: (record: ProducerRecord, submission: Submission)?
+        /// The topic must have this partition.
+        let partition: Int32
+        let since: MonotonicTime
         let deadline: MonotonicTime
+
+        var needsMetadata: Bool { topic.count <= partition }
     }
 
     struct Flush: Sendable {
@@ -44,7 +49,9 @@ extension ProducerMachine {
         _ record: ProducerRecord, _ submission: Submission, now: () -> MonotonicTime
     ) throws(KafkaError) -> Admission {
         let topic = try topic(named: record.topic)
-        guard topic.count > 0, waitersForRoom.isEmpty, bufferedBytes < limits.bufferBytes else {
+        guard topic.count > neededPartition(of: record), waitersForRoom.isEmpty,
+            bufferedBytes < limits.bufferBytes
+        else {
             var copy = record
             (copy.key, copy.value) = (record.key?.detached(), record.value?.detached())
             return .waiting(wait(for: topic, with: (copy, submission), now: now()))
@@ -98,6 +105,11 @@ extension ProducerMachine {
         if topics.updateValue(topic, forKey: name.exact) == nil { topicList.append(topic) }
         lastTopic = topic
         return topic
+    }
+
+    /// The partition that a record was given, or else the first.
+    private func neededPartition(of record: ProducerRecord) -> Int32 {
+        max(record.partition ?? fixedPartition ?? 0, 0)
     }
 
     /// - Returns: also whether `advance` may now have something to do.
@@ -157,13 +169,9 @@ extension ProducerMachine {
     private func partition(
         for record: ProducerRecord, size: Int, in topic: TopicQueue
     ) throws(KafkaError) -> PartitionQueue {
-        var given = record.partition
-        if given == nil, case .fixed(let index) = limits.placement { given = index }
-        if let index = given {
+        if let index = record.partition ?? fixedPartition {
             guard (0..<topic.count).contains(Int(index)) else {
-                let missing = TopicPartition(
-                    topic: topic.name, partition: PartitionIndex(index))
-                throw .delivery(.missing(.partition(missing)), isDefinite: true)
+                throw Self.missing(index, of: topic)
             }
             return topic.partitions[Int(index)]
         }
@@ -175,6 +183,11 @@ extension ProducerMachine {
             return topic.partitions[Int(key.bytes.crc32) % topic.count]
         default: return topic.sticky(for: size, batchBytes: limits.batchBytes)
         }
+    }
+
+    static func missing(_ index: Int32, of topic: TopicQueue) -> KafkaError {
+        let partition = TopicPartition(topic: topic.name, partition: PartitionIndex(index))
+        return .delivery(.missing(.partition(partition)), isDefinite: true)
     }
 
     @inline(never) private mutating func beginBatch(
@@ -208,6 +221,7 @@ extension ProducerMachine {
         waitCount += 1
         waiters[waitCount] = Waiter(
             topic: topic, pending: pending,
+            partition: pending.map { neededPartition(of: $0.0) } ?? 0, since: now,
             deadline: now.adding(milliseconds: limits.blockMilliseconds))
         waitersByAge.append(waitCount)
         enqueue(waitCount, for: topic)
@@ -218,7 +232,7 @@ extension ProducerMachine {
     /// Queues a waiter for the next thing that it needs: the topic's metadata, then room.
     mutating func enqueue(_ id: WaitID, for topic: TopicQueue) {
         guard let waiter = waiters[id] else { return }
-        if topic.count == 0 {
+        if waiter.needsMetadata {
             topic.waiters.append(id)
             topic.needsLookup = true
         } else if waiter.pending == nil {
@@ -233,7 +247,7 @@ extension ProducerMachine {
         while let id = waitersForRoom.first {
             if let waiter = waiters[id], let (record, submission) = waiter.pending {
                 guard bufferedBytes < limits.bufferBytes else { break }
-                if waiter.topic.count == 0 {
+                if waiter.needsMetadata {
                     enqueue(id, for: waiter.topic)
                 } else {
                     do {
@@ -256,8 +270,11 @@ extension ProducerMachine {
     }
 
     private func timeout(of waiter: Waiter) -> KafkaError {
-        guard waiter.topic.count == 0 else {
+        guard waiter.needsMetadata else {
             return .bufferFull(limits.bufferBytes, milliseconds: limits.blockMilliseconds)
+        }
+        if waiter.topic.count > 0, waiter.topic.lastError == nil {
+            return Self.missing(waiter.partition, of: waiter.topic)
         }
         let silence = ClientError.noTimeLeft(
             request: "Produce", address: "topic \"\(waiter.topic.name)\"")

@@ -17,9 +17,9 @@ extension ProducerMachine {
                 if !topic.wasUsed, !topic.partitions.contains(where: \.isActive) { topic.count = 0 }
                 topic.needsLookup = true
             }
-            if topic.count == 0 {
+            if topic.count == 0 || !topic.waiters.isEmpty {
                 topic.waiters.removeAll { waiters[$0] == nil }
-                topic.needsLookup = !topic.waiters.isEmpty
+                topic.needsLookup = !topic.waiters.isEmpty || topic.count > 0 && topic.needsLookup
             }
             guard topic.needsLookup, topic.lookupAt <= now else { continue }
             (topic.needsLookup, topic.isBeingLookedUp) = (false, true)
@@ -86,7 +86,15 @@ extension ProducerMachine {
         }
         (topic.missingSince, topic.lastError, topic.wasUsed) = (nil, nil, false)
         topic.expiresAt = now.adding(milliseconds: limits.metadataAgeMilliseconds)
-        for id in exchange(&topic.waiters, with: []) { enqueue(id, for: topic) }
+        for id in exchange(&topic.waiters, with: []) {
+            // A partition that was just added takes a moment to reach every broker.
+            if let waiter = waiters[id], waiter.needsMetadata,
+                now.milliseconds(since: waiter.since) >= limits.newTopicMilliseconds
+            {
+                resume(id, with: .failure(Self.missing(waiter.partition, of: topic)))
+            }
+            enqueue(id, for: topic)
+        }
     }
 
     /// A topic was deleted and created again: its leader epochs and sequences start over.

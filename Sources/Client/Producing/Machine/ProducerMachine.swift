@@ -44,6 +44,8 @@ struct ProducerMachine: ~Copyable, Sendable {
     }
 
     let limits: ProducerLimits
+    /// The partition of a fixed partitioner.
+    let fixedPartition: Int32?
     var effects: [Effect] = []
 
     var topics: [ExactString: TopicQueue] = [:]
@@ -84,7 +86,10 @@ struct ProducerMachine: ~Copyable, Sendable {
     var wakeAt: MonotonicTime?
     var statistics = ProducerStatistics()
 
-    init(_ limits: ProducerLimits) { self.limits = limits }
+    init(_ limits: ProducerLimits) {
+        self.limits = limits
+        fixedPartition = if case .fixed(let index) = limits.placement { index } else { nil }
+    }
 
     mutating func step(_ event: Event, now: MonotonicTime) {
         switch event {
@@ -168,7 +173,7 @@ struct ProducerLimits: Sendable {
     /// The first pause before a retry, and the longest.
     var retryMilliseconds: ClosedRange<Int64>
     var metadataAgeMilliseconds: Int64
-    /// How long to wait for a topic that was never seen.
+    /// How long to wait for a topic or a partition that was never seen.
     var newTopicMilliseconds: Int64
     /// How long to wait for a broker that was never reached.
     var unreachedMilliseconds: Int64
