@@ -74,6 +74,7 @@ let package = Package(
         module("Balancing", ["ApusPrimitives"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("Security", ["ApusPrimitives", "CApusTLS"]),
+        module("Requesting", ["ApusWireProtocol", "ApusSecurity", "ApusPrimitives"]),
         module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
         .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
         module(
@@ -106,7 +107,7 @@ let package = Package(
             "Client",
             [
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusCodecs", "ApusPrimitives", "ApusHealth",
+                "ApusCodecs", "ApusPrimitives", "ApusHealth", "ApusRequesting",
             ]),
 
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),

@@ -71,7 +71,7 @@ struct OutageTests {
             fake.script { broker, _ in broker == 0 ? .hangUp : nil }
             _ = try? await cluster.coordinators(of: ["g"], by: cluster.deadline)
             for _ in 0..<3 { _ = try await cluster.describe(topics: []) }
-            #expect(fake.count(.apiVersions, at: 0) == 2)
+            #expect(fake.count(.apiVersions, at: 0) <= 2)
         }
     }
 

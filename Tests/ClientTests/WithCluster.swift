@@ -42,3 +42,18 @@ func until(_ condition: () async -> Bool) async throws {
 }
 
 struct NeverHappened: Error {}
+
+/// The real clock, which a test can put forward.
+struct FastClock: ApusPrimitives.Clock {
+    let skipped = Shared<Int64>(0)
+    func monotonic() -> MonotonicTime {
+        PosixClock().monotonic().adding(milliseconds: skipped.now)
+    }
+    func wall() -> Timestamp { PosixClock().wall() }
+
+    /// Returns once the cluster's event loop has seen the new time.
+    func skip(to milliseconds: Int64, _ cluster: Cluster) async throws {
+        skipped.change { $0 = milliseconds }
+        try await cluster.timers.sleep(until: monotonic())
+    }
+}

@@ -20,6 +20,7 @@ struct ImportTests {
             "CConsolePage",
         ],
         "Security": ["Primitives", "CTLS"],
+        "Requesting": ["WireProtocol", "Security"],
         "Metadata": ["WireProtocol", "RecordFormat"],
         "Peers": ["WireProtocol", "Networking", "Security"],
         "Settings": ["Metadata", "Networking", "Security"],
@@ -29,7 +30,7 @@ struct ImportTests {
         "Requests": ["Coordination", "Replication", "CoordinatorShards"],
         "Metrics": ["Requests"],
         "Server": ["Metrics", "Console", "LogCore"],
-        "Client": ["Security", "WireProtocol", "Networking", "RecordFormat", "Codecs", "Health"],
+        "Client": ["Requesting", "Networking", "RecordFormat", "Codecs", "Health"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations", "Client",

@@ -16,6 +16,9 @@ public struct KafkaSettings: Sendable {
     public var operationTimeout = Duration.seconds(60)
     /// How long each step of opening a connection may take (`socket.connection.setup.timeout.ms`).
     public var connectTimeout = Duration.seconds(10)
+    /// How long a connection stays open without a request; nil for ever. Keep it below the idle
+    /// limit of any load balancer on the way (`connections.max.idle.ms`).
+    public var idleTimeout: Duration? = .seconds(180)
     /// How long the client may take to finish its work when its scope ends.
     public var closeTimeout = Duration.seconds(30)
     /// The first pause before a retry. It doubles with each failure (`retry.backoff.ms`).
@@ -48,6 +51,7 @@ public struct KafkaSettings: Sendable {
         try reader.read("request.timeout.ms", into: &requestTimeout)
         try reader.read("default.api.timeout.ms", into: &operationTimeout)
         try reader.read("socket.connection.setup.timeout.ms", into: &connectTimeout)
+        try reader.read("connections.max.idle.ms", into: &idleTimeout)
         try reader.read("retry.backoff.ms", into: &retryBackoff)
         try reader.read("retry.backoff.max.ms", into: &maximumRetryBackoff)
         try reader.read("metadata.max.age.ms", into: &metadataMaximumAge)
@@ -89,8 +93,11 @@ public struct KafkaSettings: Sendable {
             connectTimeout, "socket.connection.setup.timeout.ms")
         result.metadataAgeMilliseconds = metadataMaximumAge.milliseconds
         result.rebootstrapMilliseconds = rebootstrapAfter.milliseconds
-        let longest = max(maximumRetryBackoff.milliseconds, 1)
-        result.backoffMilliseconds = min(max(retryBackoff.milliseconds, 1), longest)...longest
+        result.idleMilliseconds = try idleTimeout.map {
+            try positive($0, "connections.max.idle.ms")
+        }
+        result.setBackoff(
+            first: retryBackoff.milliseconds, longest: maximumRetryBackoff.milliseconds)
         return result
     }
 }

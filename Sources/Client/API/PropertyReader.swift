@@ -52,6 +52,14 @@ struct PropertyReader {
         if number >= 0 { target = .milliseconds(number) }
     }
 
+    /// The value is in milliseconds. Java writes "never" as -1, and librdkafka as 0.
+    mutating func read(_ name: String, into target: inout Duration?) throws {
+        guard text(name) != nil else { return }
+        var number = 0
+        try read(name, into: &number, in: -1...Int.max)
+        target = number > 0 ? .milliseconds(number) : nil
+    }
+
     /// - Parameter choices: by their names in lower case.
     mutating func read<Choice>(
         _ name: String, into target: inout Choice, among choices: KeyValuePairs<String, Choice>

@@ -62,18 +62,20 @@ extension Admin {
             milliseconds: cluster.configuration.patienceMilliseconds)
         let deadline = deadline
         return try await cluster.retrying(by: min(deadline, patience)) { [request] in
-            let connection = try await cluster.anyConnection(by: deadline)
-            let response = try await connection.call(request, by: deadline)
-            do { return try QuorumDescription(response) } catch let error as ClientError
-                where error.isRefusal(.notLeaderOrFollower)
-            {
-                // A controller that does not lead names the others.
-                for endpoint in response.nodes.flatMap(\.listeners).map(\.endpoint) {
-                    let other = try? await cluster.connection(to: endpoint, by: patience)
-                    let answer = try? await other?.call(request, by: patience)
-                    if let quorum = try? answer.map(QuorumDescription.init) { return quorum }
+            try await cluster.askAnyBroker(for: .administration, by: deadline) { connection in
+                let response = try await connection.call(request, by: deadline)
+                do { return try QuorumDescription(response) } catch let error as ClientError
+                    where error.isRefusal(.notLeaderOrFollower)
+                {
+                    // A controller that does not lead names the others.
+                    for endpoint in response.nodes.flatMap(\.listeners).map(\.endpoint) {
+                        let other = try? await cluster.connection(
+                            to: endpoint, for: .administration, by: patience)
+                        let answer = try? await other?.call(request, by: patience)
+                        if let quorum = try? answer.map(QuorumDescription.init) { return quorum }
+                    }
+                    throw error
                 }
-                throw error
             }
         }
     }

@@ -71,23 +71,14 @@ extension Admin {
 
     /// All settings of one owner, in the order of their names. A broker tells its own only.
     package func settings(of owner: SettingOwner) async throws -> [Setting] {
-        let (request, deadline) = (Self.question([owner]), deadline)
-        return try await cluster.retrying(by: deadline) {
-            let connection: BrokerConnection
-            do {
-                connection =
-                    if case .broker(let id) = owner {
-                        try await cluster.connection(to: id, by: deadline)
-                    } else { try await cluster.anyConnection(by: deadline) }
-            } catch ClientError.unlisted(let id) {
-                // The id comes from the user, so it is probably wrong.
-                throw ClientError.refused(.brokerNotAvailable, "broker \(id)")
-            }
-            let response = try await connection.call(request, by: deadline)
+        let request = Self.question([owner])
+        @Sendable func read(_ response: DescribeConfigsResponse) throws -> [Setting] {
             let result = response.results.first
             try Self.check(owner, result.map { ($0.errorCode, $0.errorMessage) })
             return result?.settings(of: owner) ?? []
         }
+        if case .broker(let id) = owner { return try await ask(request, at: id, read) }
+        return try await ask(request, read)
     }
 
     private static func question(_ owners: [SettingOwner]) -> DescribeConfigsRequest {
@@ -101,19 +92,19 @@ extension Admin {
         return request
     }
 
-    /// Changes settings of one owner, all or none.
+    /// Changes settings of one owner, all or none. A broker checks its own settings, so Kafka takes
+    /// those at that broker only.
     package func alter(_ owner: SettingOwner, _ changes: [SettingChange]) async throws {
-        try await change { _ in
-            var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-            (resource.resourceType, resource.resourceName) = owner.resource
-            resource.configs = changes.map(\.wire)
-            var request = IncrementalAlterConfigsRequest()
-            request.resources = [resource]
-            return request
-        } _: { response in
-            try Self.check(
-                owner, response.responses.first.map { ($0.errorCode, $0.errorMessage) })
+        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+        (resource.resourceType, resource.resourceName) = owner.resource
+        resource.configs = changes.map(\.wire)
+        var request = IncrementalAlterConfigsRequest()
+        request.resources = [resource]
+        @Sendable func check(_ response: IncrementalAlterConfigsResponse) throws {
+            try Self.check(owner, response.responses.first.map { ($0.errorCode, $0.errorMessage) })
         }
+        if case .broker(let id) = owner { return try await ask(request, at: id, check) }
+        try await change({ [request] _ in request }, check)
     }
 
     private static func check(

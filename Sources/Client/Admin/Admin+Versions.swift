@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusRequesting
 internal import ApusWireProtocol
 
 /// The versions of one API that a broker supports.
@@ -16,9 +17,8 @@ extension Admin {
     {
         let deadline = deadline
         return try await askBrokers { share in
-            var request = ApiVersionsRequest()
-            (request.clientSoftwareName, request.clientSoftwareVersion) = ("apus", "0")
-            let response = try await share.connection.call(request, by: deadline)
+            let response = try await share.connection.call(
+                ApiVersionsRequest.ofThisProgram, by: deadline)
             if let error = ClientError(response.errorCode, "ApiVersions") { return .failure(error) }
             return .success(
                 response.apiKeys.map { api in

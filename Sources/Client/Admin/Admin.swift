@@ -31,12 +31,30 @@ package struct Admin: Sendable {
         _ make: @Sendable (_ timeoutMilliseconds: Int32) -> Request,
         _ check: @Sendable (Request.Response) throws -> Answer
     ) async throws -> Answer {
+        let (deadline, turns) = (deadline, Turns())
+        return try await cluster.retrying(by: deadline) {
+            try await cluster.askController(turn: turns.next(), by: deadline) {
+                let request = make(cluster.requestTimeout(by: deadline))
+                return try check(try await $0.call(request, by: deadline))
+            }
+        }
+    }
+
+    /// Asks one broker, for what only that broker knows or does.
+    func ask<Request: RequestMessage, Answer: Sendable>(
+        _ request: Request, at broker: BrokerID,
+        _ check: @Sendable (Request.Response) throws -> Answer
+    ) async throws -> Answer {
         let deadline = deadline
         return try await cluster.retrying(by: deadline) {
-            let connection = try await cluster.controllerConnection(by: deadline)
-            let response = try await connection.call(
-                make(cluster.requestTimeout(by: deadline)), by: deadline)
-            return try check(response)
+            do {
+                let connection = try await cluster.connection(
+                    to: broker, for: .administration, by: deadline)
+                return try check(try await connection.call(request, by: deadline))
+            } catch ClientError.unlisted(let id) {
+                // The id comes from the user, so it is probably wrong.
+                throw ClientError.refused(.brokerNotAvailable, "broker \(id)")
+            }
         }
     }
 
@@ -49,8 +67,9 @@ package struct Admin: Sendable {
     ) async throws -> Answer {
         let deadline = deadline
         return try await cluster.retrying(by: limit ?? deadline) {
-            let connection = try await cluster.anyConnection(by: deadline)
-            return try check(try await connection.call(request, by: deadline))
+            try await cluster.askAnyBroker(for: .administration, by: deadline) {
+                try check(try await $0.call(request, by: deadline))
+            }
         }
     }
 }

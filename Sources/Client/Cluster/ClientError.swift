@@ -22,8 +22,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     case unsupported(request: String, address: String, reason: String)
     /// The answer is not one of Kafka's.
     case malformed(request: String, address: String, DecodeError)
-    /// The broker does not let this client in. It is never tried again.
-    case loginFailed(address: String, reason: String)
+    /// The broker does not let this client in. `LoginRefusals` decides whether that may pass.
+    case loginFailed(address: String, reason: String, mayPass: Bool = false)
     /// The cluster said no.
     case refused(Refusal)
     /// The cluster has no such thing.
@@ -79,8 +79,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         case .connectionLost, .timedOut, .noTimeLeft, .unreachable, .unlisted: true
         case .noServer(_, let wasReached): wasReached
         case .refused(let refusal): refusal.errorCode?.isRetriable ?? false
-        case .unsupported, .malformed, .missing, .invalid, .loginFailed, .wrongCluster, .closed:
-            false
+        case .loginFailed(_, _, let mayPass): mayPass
+        case .unsupported, .malformed, .missing, .invalid, .wrongCluster, .closed: false
         }
     }
 
@@ -138,7 +138,7 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
             "\(address) cannot handle \(request): \(reason)"
         case .malformed(let request, let address, let error):
             "the response from \(address) to \(request) cannot be read: \(error)"
-        case .loginFailed(let address, let reason): "cannot log in at \(address): \(reason)"
+        case .loginFailed(let address, let reason, _): "cannot log in at \(address): \(reason)"
         case .refused(let refusal): refusal.description
         case .missing(let what): "\(what) does not exist"
         case .invalid(let reason): reason

@@ -15,6 +15,18 @@ extension ClusterConfiguration {
         timeoutMilliseconds = try settings.time("default.api.timeout.ms") ?? timeoutMilliseconds
         connectMilliseconds =
             try settings.time("socket.connection.setup.timeout.ms") ?? connectMilliseconds
+        if let idle = try settings.time("connections.max.idle.ms", atLeast: .min) {
+            idleMilliseconds = idle > 0 ? idle : nil
+        }
+        metadataAgeMilliseconds =
+            try settings.time("metadata.max.age.ms", atLeast: 0) ?? metadataAgeMilliseconds
+        rebootstrapMilliseconds =
+            try settings.time("metadata.recovery.rebootstrap.trigger.ms", atLeast: 0)
+            ?? rebootstrapMilliseconds
+        try setBackoff(
+            first: settings.time("retry.backoff.ms", atLeast: 0) ?? backoffMilliseconds.lowerBound,
+            longest: settings.time("retry.backoff.max.ms", atLeast: 0)
+                ?? backoffMilliseconds.upperBound)
         let kind = try settings.securityProtocol()
         tls = kind.hasSuffix("SSL") ? try TLSContext(settings.tls()) : nil
         tokens = kind.hasPrefix("SASL") ? try settings.tokenClient() : nil
@@ -76,12 +88,13 @@ private struct ClientSettings {
     /// nil for an empty value, too.
     subscript(name: String) -> String? { values[name].flatMap { $0.isEmpty ? nil : $0 } }
 
-    func time(_ name: String) throws -> Int64? {
+    /// At most 24 days, so that sums do not overflow.
+    func time(_ name: String, atLeast least: Int64 = 1) throws -> Int64? {
         guard let text = self[name] else { return nil }
-        guard let time = Int32(text), time > 0 else {
+        guard let time = Int64(text), time >= least else {
             throw ClientError.invalid("\(name)=\(text): milliseconds expected")
         }
-        return Int64(time)
+        return min(time, Int64(Int32.max))
     }
 
     private func choice(_ name: String, among choices: [String]) throws -> String? {

@@ -9,11 +9,9 @@ extension Cluster {
     func refresh(_ names: [String]?, creating: Bool = false) async -> Result<
         ClusterMetadata, ClientError
     > {
-        let turn = refreshes / 3
-        refreshes += 1
         do {
             let response = try await metadata(
-                of: names, creating: creating, turn: turn, by: deadline)
+                of: names, creating: creating, turn: metadataTurns.next(), by: deadline)
             return .success(ClusterMetadata(response))
         } catch {
             return .failure(ClientError(wrapping: error))

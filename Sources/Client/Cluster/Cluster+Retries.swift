@@ -96,7 +96,7 @@ extension Cluster {
         var answers: [Key: Answered<Answer>] = [:]
         var general: ClientError?
         do {
-            let connection = try await connection(to: broker, by: deadline)
+            let connection = try await connection(to: broker, for: .administration, by: deadline)
             answers = try await ask(
                 BrokerShare(broker: broker, connection: connection, keys: keys))
         } catch {

@@ -25,9 +25,10 @@ extension Cluster {
             @escaping @Sendable (BrokerShare<TopicPartition>) async throws
             -> [TopicPartition: Answered<Answer>]
     ) async throws -> [TopicPartition: Answered<Answer>] {
-        try await scatter(
+        let turns = Turns()
+        return try await scatter(
             partitions, by: deadline,
-            route: { try await self.leaders(of: $0, by: deadline) }, ask: ask)
+            route: { try await self.leaders(of: $0, turn: turns.next(), by: deadline) }, ask: ask)
     }
 
     /// Asks the coordinator of each group, or of each transactional id.
@@ -97,10 +98,10 @@ extension Cluster {
     }
 
     private func leaders(
-        of partitions: [TopicPartition], by deadline: MonotonicTime
+        of partitions: [TopicPartition], turn: Int, by deadline: MonotonicTime
     ) async throws -> [TopicPartition: Routed] {
         let names = partitions.map(\.topic).exactSet.sortedTexts
-        let response = try await metadata(of: names, by: deadline)
+        let response = try await metadata(of: names, turn: turn, by: deadline)
         let metadata = ClusterMetadata(response)
         var leaders: [TopicPartition: BrokerID?] = [:]
         for topic in metadata.topics {
@@ -124,10 +125,19 @@ extension Cluster {
         return routes
     }
 
-    func coordinators(
+    /// One attempt. Each call asks another broker.
+    nonisolated func coordinators(
         of ids: [String], _ kind: CoordinatorKind = .groups, by deadline: MonotonicTime
     ) async throws -> [ExactString: Routed] {
-        let connection = try await anyConnection(by: deadline)
+        try await askAnyBroker(for: .shared, turn: coordinatorTurns.next(), by: deadline) {
+            try await coordinators(of: ids, kind, over: $0, by: deadline)
+        }
+    }
+
+    private func coordinators(
+        of ids: [String], _ kind: CoordinatorKind, over connection: BrokerConnection,
+        by deadline: MonotonicTime
+    ) async throws -> [ExactString: Routed] {
         if try connection.version(of: FindCoordinatorRequest.self) >= 4 {
             var request = FindCoordinatorRequest()
             (request.coordinatorKeys, request.keyType) = (ids, kind.rawValue)

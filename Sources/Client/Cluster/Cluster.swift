@@ -25,14 +25,19 @@ package actor Cluster {
     /// Open, or being opened.
     private var connections: [Line: (number: Int, opened: Promise<BrokerConnection>)] = [:]
     private var connectionCount = 0
-    /// How often producers and consumers have asked for metadata.
-    var refreshes = 0
+    nonisolated let startTime: MonotonicTime
+    /// Of the requests for metadata that producers and consumers make.
+    nonisolated let metadataTurns = Turns()
+    /// Whoever looks for a coordinator again has had no success with the last one.
+    nonisolated let coordinatorTurns = Turns(length: 1)
 
     /// Responses come in the order of requests, so work that waits for long or sends much has a
     /// connection of its own.
     enum Purpose: Hashable, Sendable {
-        /// Short requests: metadata, administration, heartbeats, commits.
+        /// Short requests: metadata, heartbeats, commits.
         case shared
+        /// A broker may throttle these for minutes (KIP-599), or hold them for its controller.
+        case administration
         case producing
         /// For one object alone, such as a fetcher or a member that waits for a rebalance.
         case dedicated(ObjectIdentifier)
@@ -46,7 +51,8 @@ package actor Cluster {
     /// How many connections in a row ended with nothing answered but ApiVersions.
     private var unserved = 0
     /// Whether a failed login keeps this client from asking the cluster anything.
-    package private(set) var hasRefusedLogin = false
+    package internal(set) var hasRefusedLogin = false
+    private var refusals: LoginRefusals
     var brokers: BrokerDirectory
 
     /// What a client runs on in the simulator, in place of threads and sockets.
@@ -63,6 +69,8 @@ package actor Cluster {
         timers = Timers(loop: network.loops[0], clock: world.clock)
         meters = MeterRegistry(clock: world.clock)
         brokers = BrokerDirectory(configuration)
+        refusals = LoginRefusals(configuration)
+        startTime = world.clock.monotonic()
     }
 
     /// Fails whatever still waits, closes all connections, and ends the background tasks and the
@@ -119,7 +127,7 @@ package actor Cluster {
     // MARK: Connections
 
     /// The connection to an address: the open one, the one being opened, or a new one.
-    /// One whose session is about to end is replaced. A failed login is thrown again, not repeated.
+    /// A refused login is thrown again until its back-off is over.
     func connection(
         to endpoint: Endpoint, for purpose: Purpose = .shared, by deadline: MonotonicTime
     ) async throws -> BrokerConnection {
@@ -128,12 +136,15 @@ package actor Cluster {
         switch connections[line]?.opened.outcome {
         case .success(let connection)?:
             if connection.isUsable { return connection }
-            unserved = connection.hasServed ? 0 : unserved + 1
-            connection.retire()
+            unserved = connection.hasServed || connection.wasIdle ? 0 : unserved + 1
             connections[line] = nil
-        case .failure(let error as ClientError)? where error.isFailedLogin: throw error
         case .failure?: connections[line] = nil
         case nil: break
+        }
+        if connections[line] == nil,
+            let error = refusals.standing(at: endpoint, now: clock.monotonic())
+        {
+            throw error
         }
         let connection = try await (connections[line]?.opened ?? open(line, by: deadline)).value
         brokers.noteReached(endpoint)
@@ -149,16 +160,21 @@ package actor Cluster {
         let opened = Promise<BrokerConnection>()
         connectionCount += 1
         connections[line] = (connectionCount, opened)
-        tasks.start { [self, network] in
+        let connector = Connector(
+            configuration: configuration, network: network, world: world, timers: timers,
+            tasks: tasks, events: events, latency: meters.average("request-latency"))
+        tasks.start { [self] in
             do {
-                let connection = try await BrokerConnection.open(
-                    to: line.endpoint, configuration, network: network, loop: timers.loop,
-                    world: world, timeoutMilliseconds: limit,
-                    latency: meters.average("request-latency"))
+                let connection = try await connector.open(to: line.endpoint, timeout: limit)
+                if configuration.credentials != nil { await noteLogin(at: line.endpoint) }
                 if mayNeedLogin { try await connection.expectNoLogin(by: deadline) }
                 meters.rate("connection-creation").record()
                 events.post(.connected, .debug, "connected to \(line.endpoint)")
                 if !opened.finish(.success(connection)) { connection.close() }
+            } catch ClientError.loginFailed(let address, let reason, _) {
+                let error = await noteRefusal(at: line.endpoint, by: address, reason: reason)
+                events.post(.connectionFailed, .error, "\(error)")
+                opened.finish(.failure(error))
             } catch {
                 if opened.finish(.failure(error)) {
                     events.post(.connectionFailed, .warning, "\(error)")
@@ -166,6 +182,17 @@ package actor Cluster {
             }
         }
         return opened
+    }
+
+    private func noteLogin(at endpoint: Endpoint) {
+        refusals.noteLogin(at: endpoint)
+        hasRefusedLogin = false
+    }
+
+    private func noteRefusal(at endpoint: Endpoint, by address: String, reason: String)
+        -> ClientError
+    {
+        refusals.noteRefusal(at: endpoint, by: address, reason: reason, now: clock.monotonic())
     }
 
     /// A connection to a broker by its id. The caller keeps it while it `isUsable`, and asks again
@@ -176,7 +203,9 @@ package actor Cluster {
     func connection(
         to broker: BrokerID, for purpose: Purpose = .shared, by deadline: MonotonicTime
     ) async throws -> BrokerConnection {
-        if brokers.endpoint(of: broker) == nil { _ = try await metadata(of: [], by: deadline) }
+        if brokers.endpoint(of: broker) == nil {
+            _ = try await metadata(of: [], turn: metadataTurns.next(), by: deadline)
+        }
         guard let endpoint = brokers.endpoint(of: broker) else {
             throw ClientError.unlisted(broker)
         }
@@ -184,6 +213,7 @@ package actor Cluster {
             return try await connection(to: endpoint, for: purpose, by: deadline)
         } catch {
             if Self.endsAttempts(error) { throw error }
+            demote(endpoint.description)
             throw ClientError.unreachable(
                 broker, address: endpoint.description, reason: Self.reason(error),
                 wasReached: brokers.wasReached(endpoint))
@@ -220,43 +250,8 @@ package actor Cluster {
         }
     }
 
-    /// A connection to whichever broker answers first, in the order of `BrokerDirectory.candidates`.
-    /// Each has a share of the time, so that a dead one does not take it all.
-    ///
-    /// - Parameter turn: as for `BrokerDirectory.candidates(turn:now:)`.
-    func anyConnection(turn: Int = 0, by deadline: MonotonicTime) async throws -> BrokerConnection {
-        let endpoints = brokers.candidates(turn: turn, now: clock.monotonic())
-        var reasons: [String] = []
-        for (number, endpoint) in endpoints.enumerated() {
-            let now = clock.monotonic()
-            let share = deadline.milliseconds(since: now) / Int64(endpoints.count - number)
-            do {
-                return try await connection(to: endpoint, by: now.adding(milliseconds: share))
-            } catch {
-                if (error as? ClientError)?.isFailedLogin == true { hasRefusedLogin = true }
-                if Self.endsAttempts(error) { throw error }
-                brokers.demote(endpoint.description, now: clock.monotonic())
-                reasons.append("\(error)")
-            }
-        }
-        // Attempts that ran out of time say nothing about the brokers.
-        if !brokers.isEmpty, clock.monotonic() < deadline {
-            rebootstrap(because: "no known broker is reachable")
-        }
-        throw ClientError.noServer(reasons, wasReached: brokers.wasAnyReached)
-    }
-
-    /// A connection to the broker that takes changes.
-    func controllerConnection(by deadline: MonotonicTime) async throws -> BrokerConnection {
-        _ = try await metadata(of: [], by: deadline)
-        guard let controller = brokers.controller else {
-            return try await anyConnection(by: deadline)
-        }
-        return try await connection(to: controller, by: deadline)
-    }
-
-    /// Whether another address or another attempt would fail in the same way.
-    private static func endsAttempts(_ error: any Error) -> Bool {
+    /// Whether a failure to connect is something other than an unreachable broker.
+    static func endsAttempts(_ error: any Error) -> Bool {
         switch error as? ClientError {
         case .loginFailed?, .closed?: true
         default: error is CancellationError

@@ -14,6 +14,8 @@ package struct ClusterConfiguration: Sendable {
     package var requestMilliseconds: Int64 = 30_000
     /// How long it may take to open one connection.
     package var connectMilliseconds: Int64 = 5_000
+    /// How long a connection stays open without a request; nil for ever (`connections.max.idle.ms`).
+    var idleMilliseconds: Int64? = 180_000
     /// How long to wait for what has never been there, such as a topic or a broker.
     package var patienceMilliseconds: Int64 = 5_000
     /// Whether a broker that was never reached is waited for like any other. A command gives up
@@ -35,6 +37,12 @@ package struct ClusterConfiguration: Sendable {
 
     /// How long a broker that was never reached is tried again.
     var unreachedMilliseconds: Int64 { waitsForUnreachedBrokers ? .max : patienceMilliseconds }
+
+    /// Each pause is at least 1 ms, and the first is no longer than the longest.
+    mutating func setBackoff(first: Int64, longest: Int64) {
+        let longest = max(longest, 1)
+        backoffMilliseconds = min(max(first, 1), longest)...longest
+    }
 
     package init(servers: BootstrapServers) { self.servers = servers }
 }

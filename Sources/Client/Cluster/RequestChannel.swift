@@ -1,12 +1,15 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRequesting
 internal import ApusWireProtocol
 internal import Synchronization
 
 /// Requests and their responses over one connection to one broker.
 ///
 /// States: *open*; *closed*, for good, with the reason. A request is *queued*, then *sent*.
-/// Inputs: a request, its withdrawal, a response, a timeout, a throttle time, the connection's end.
+/// Requests stay queued during a throttle time, and while the `Session` is renewed.
+/// Inputs: a request, its withdrawal, a response, a timeout, a throttle time, a login, idleness, the
+/// connection's end.
 /// Effects: requests are sent in the order of the calls, from whichever threads, without waiting for
 /// responses. Each completes exactly once, on the loop, unless it is withdrawn. Those that were sent
 /// complete in order. A request that times out ends the connection, because the responses after it
@@ -26,12 +29,25 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         var deadline = MonotonicTime(nanoseconds: .max)
     }
 
+    /// What the connection's login means for requests.
+    enum Session: Sendable {
+        /// There is no login, or it does not end.
+        case lasting
+        /// The first request from `renewAt` on makes it *draining*.
+        case ending(renewAt: MonotonicTime, renew: @Sendable () -> Void)
+        /// `renew` is called once no response is awaited.
+        case draining(renew: @Sendable () -> Void)
+        /// Only the login's requests are sent, until `noteLogin`.
+        case renewing
+    }
+
     private struct Queued {
         let frame: [Payload]
         let correlation: Int32
         let apiKey: APIKey
         let version: Int16
         let hasResponse: Bool
+        let isLogin: Bool
         let limit: Limit
         let completion: Completion
     }
@@ -48,6 +64,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     private struct Outbox {
         var requests: [Queued] = []
         var closedBecause: String?
+        var wasIdle = false
     }
 
     let address: String
@@ -63,10 +80,14 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// One queue for all threads: a job from the loop's own thread could overtake the others.
     private let outbox = Mutex(Outbox())
     private var hasResponded = false
-    private var isRetired = false
-    private var throttleTimer: TimerToken?
+    private var session = Session.lasting
+    /// For requests that are held back.
+    private var queueTimer: TimerToken?
+    private var idleTimer: TimerToken?
+    /// When a request was last sent or answered.
+    private var lastUse = MonotonicTime(nanoseconds: 0)
     /// These wait for their responses.
-    private var waiting = Queue<Sent>()
+    private var waiting = InFlightRequests<Sent>()
     /// These have no response, and wait until the system has taken them.
     private var posted: [Sent] = []
 
@@ -91,6 +112,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         // That bounds what a server owes to its clients. A client that would not read while much of
         // its own waits to be sent could wait for a server that does the same.
         options.unsentBytes = .max
+        // The socket's own limit would end a connection that waits for a long rebalance.
+        options.idleMilliseconds = 0
         options.tls = tls
         let opened = Promise<RequestChannel>()
         network.connect(
@@ -109,6 +132,9 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// Whether no further request can be sent.
     var isClosed: Bool { outbox.withLock { $0.closedBecause != nil } }
 
+    /// Whether `close(afterIdle:)` has closed it.
+    var wasIdle: Bool { outbox.withLock { $0.wasIdle } }
+
     /// Whether more than ApiVersions was answered.
     var hasServed: Bool { served.load(ordering: .relaxed) }
 
@@ -122,7 +148,8 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     ///
     /// - Returns: its correlation id, for `withdraw`.
     func send<Request: RequestMessage>(
-        _ request: Request, version: Int16, hasResponse: Bool = true, _ limit: Limit,
+        _ request: Request, version: Int16, hasResponse: Bool = true, isLogin: Bool = false,
+        _ limit: Limit,
         _ completion: @escaping Completion
     ) throws(ClientError) -> Int32 {
         let correlation = nextCorrelation.wrappingAdd(1, ordering: .relaxed).oldValue
@@ -135,7 +162,7 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         try enqueue(
             Queued(
                 frame: frame, correlation: correlation, apiKey: Request.apiKey, version: version,
-                hasResponse: hasResponse, limit: limit, completion: completion))
+                hasResponse: hasResponse, isLogin: isLogin, limit: limit, completion: completion))
         return correlation
     }
 
@@ -143,12 +170,12 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// is cancelled, the response is dropped and the connection stays.
     func exchange<Request: RequestMessage>(
         _ request: Request, version: Int16, timeoutMilliseconds: Int64,
-        by deadline: MonotonicTime = MonotonicTime(nanoseconds: .max)
+        by deadline: MonotonicTime = MonotonicTime(nanoseconds: .max), isLogin: Bool = false
     ) async throws -> ByteReader {
         try Task.checkCancellation()
         let response = Promise<ByteReader>()
         let limit = Limit(milliseconds: timeoutMilliseconds, deadline: deadline)
-        let correlation = try send(request, version: version, limit) {
+        let correlation = try send(request, version: version, isLogin: isLogin, limit) {
             response.finish($0.mapError { $0 })
         }
         do { return try await response.valueOrCancel() } catch let error as CancellationError {
@@ -157,16 +184,24 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    func close() {
-        loop.execute { self.end("closed by this client") }
+    /// Begins a session, and sends what has waited for it.
+    func noteLogin(_ session: Session) {
+        loop.execute {
+            if self.isClosed { return }
+            self.session = session
+            self.flush()
+        }
     }
 
-    /// Closes it once no request waits.
-    func retire() {
-        loop.execute {
-            self.isRetired = true
-            self.endIfRetired()
-        }
+    func close(because reason: String = "closed by this client") {
+        loop.execute { self.end(reason) }
+    }
+
+    /// Closes it once it has had no request for so long; nil for never. A load balancer forgets idle
+    /// connections without notice, and the next request would wait for its whole timeout.
+    func close(afterIdle milliseconds: Int64?) {
+        guard let milliseconds else { return }
+        loop.execute { self.closeIfIdle(for: milliseconds) }
     }
 
     private func withdraw(_ correlation: Int32) {
@@ -185,21 +220,50 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     // MARK: On the loop
 
     private func flush() {
-        throttleTimer.map(loop.cancel)
-        throttleTimer = nil
+        queueTimer.map(loop.cancel)
+        queueTimer = nil
         let now = loop.now
-        let end = MonotonicTime(nanoseconds: throttledUntil.load(ordering: .relaxed))
-        let (due, wakeAt): ([Queued], MonotonicTime?) = outbox.withLock { outbox in
-            let all = outbox.requests
-            outbox.requests = now < end ? all.filter { now < $0.limit.deadline } : []
-            return (
-                now < end ? all.filter { now >= $0.limit.deadline } : all,
-                outbox.requests.map { min($0.limit.deadline, end) }.min()
-            )
+        let throttleEnd = MonotonicTime(nanoseconds: throttledUntil.load(ordering: .relaxed))
+        let (isThrottled, awaitsLogin) = (now < throttleEnd, advanceSession(now))
+        func isHeld(_ request: Queued) -> Bool {
+            (isThrottled || awaitsLogin && !request.isLogin) && now < request.limit.deadline
         }
-        if let wakeAt { throttleTimer = loop.schedule(at: wakeAt) { self.flush() } }
+        let (due, deadline): ([Queued], MonotonicTime?) = outbox.withLock { outbox in
+            let all = Swift.exchange(&outbox.requests, with: [])
+            guard isThrottled || awaitsLogin else { return (all, nil) }
+            outbox.requests = all.filter(isHeld)
+            return (all.filter { !isHeld($0) }, outbox.requests.map(\.limit.deadline).min())
+        }
+        if let deadline {
+            let time = isThrottled ? min(deadline, throttleEnd) : deadline
+            queueTimer = loop.schedule(at: time) { self.flush() }
+        }
         for request in due { transmit(request, now) }
-        endIfRetired()
+    }
+
+    /// Returns whether requests have to wait for a login.
+    private func advanceSession(_ now: MonotonicTime) -> Bool {
+        switch session {
+        case .lasting: return false
+        case .ending(let time, let renew):
+            if now < time || outbox.withLock({ $0.requests.isEmpty }) { return false }
+            session = .draining(renew: renew)
+            return advanceSession(now)
+        case .draining(let renew) where waiting.isEmpty:
+            session = .renewing
+            renew()
+        case .draining, .renewing: break
+        }
+        return true
+    }
+
+    private func closeIfIdle(for limit: Int64) {
+        if isClosed { return }
+        let hasQueued = outbox.withLock { !$0.requests.isEmpty }
+        if hasQueued || !waiting.isEmpty || !posted.isEmpty { lastUse = loop.now }
+        let time = lastUse.adding(milliseconds: limit)
+        if loop.now >= time { return end("it was idle for \(limit) ms", wasIdle: true) }
+        idleTimer = loop.schedule(at: time) { self.closeIfIdle(for: limit) }
     }
 
     private func transmit(_ request: Queued, _ now: MonotonicTime) {
@@ -221,20 +285,16 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         let sent = Sent(
             correlation: correlation, apiKey: request.apiKey, version: request.version,
             timer: timer, sentAt: now, completion: request.completion)
-        if hasResponse { waiting.append(sent) } else { posted.append(sent) }
+        if hasResponse {
+            waiting.append(sent, correlationID: correlation)
+        } else {
+            posted.append(sent)
+        }
+        lastUse = now
         connection.send(request.frame)
         if hasResponse { return }
         // For all that are queued: there is one notice a connection.
-        connection.whenSent {
-            self.endPosts(.success(ByteReader(.empty)))
-            self.endIfRetired()
-        }
-    }
-
-    private func endIfRetired() {
-        if isRetired, waiting.isEmpty, posted.isEmpty, outbox.withLock({ $0.requests.isEmpty }) {
-            end("it was replaced before its session ended")
-        }
+        connection.whenSent { self.endPosts(.success(ByteReader(.empty))) }
     }
 
     private func endPosts(_ result: Result<ByteReader, ClientError>) {
@@ -248,21 +308,21 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     func received(frame: Bytes, on connection: any Connection) {
         hasResponded = true
-        guard frame.count >= 4, waiting.first?.correlation == frame.load(at: 0, as: Int32.self),
-            let request = waiting.popFirst()
-        else { return end("it sent an unexpected response") }
+        guard let request = waiting.remove(answeredBy: frame) else {
+            return end("it sent an unexpected response")
+        }
         loop.cancel(request.timer)
-        defer { endIfRetired() }
+        lastUse = loop.now
+        defer { if case .draining = session { flush() } }
         if request.apiKey != .apiVersions { served.store(true, ordering: .relaxed) }
         // A fetch waits for records on purpose.
         if request.apiKey != .fetch, request.apiKey != .shareFetch {
             latency?.record(since: request.sentAt)
         }
-        var reader = ByteReader(frame)
         do throws(DecodeError) {
-            _ = try ResponseHeader(
-                from: &reader, apiKey: request.apiKey, apiVersion: request.version)
-            request.completion(.success(reader))
+            let body = try ByteReader(
+                bodyOf: frame, respondingTo: request.apiKey, version: request.version)
+            request.completion(.success(body))
         } catch {
             request.completion(
                 .failure(.malformed(request: request.apiKey.name, address: address, error)))
@@ -271,20 +331,24 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     func closed(_ connection: any Connection, reason: String) { end(reason) }
 
-    private func end(_ cause: String, timedOut: (correlation: Int32, time: Int64)? = nil) {
+    private func end(
+        _ cause: String, timedOut: (correlation: Int32, time: Int64)? = nil, wasIdle: Bool = false
+    ) {
         let advice =
             usesTLS ? "security.protocol asks for TLS" : "for a TLS listener, set security.protocol"
         let reason = hasResponded ? cause : "\(cause), before the first response (\(advice))"
         let unsent: [Queued]? = outbox.withLock { outbox in
             guard outbox.closedBecause == nil else { return nil }
-            defer { outbox = Outbox(closedBecause: reason) }
+            defer { outbox = Outbox(closedBecause: reason, wasIdle: wasIdle) }
             return outbox.requests
         }
         guard let unsent else { return }
         connection.close(cause)
-        throttleTimer.map(loop.cancel)
+        for timer in [queueTimer, idleTimer] { timer.map(loop.cancel) }
+        // The session's closure refers to this channel.
+        session = .lasting
         let lost = ClientError.connectionLost(address: address, reason: reason)
-        while let request = waiting.popFirst() {
+        while let request = waiting.removeOldest() {
             loop.cancel(request.timer)
             var error = lost
             if let (correlation, time) = timedOut, correlation == request.correlation {

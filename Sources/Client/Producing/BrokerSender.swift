@@ -22,7 +22,7 @@ struct BrokerSender {
                 do {
                     // Closing the connection is how a broker refuses a request that has no response.
                     // The retry makes the machine look for the leader.
-                    if call.acks == 0, let closed = last, !closed.isUsable {
+                    if call.acks == 0, let closed = last, !closed.isUsable, !closed.wasIdle {
                         last = nil
                         throw ClientError.connectionLost(
                             address: closed.address, reason: "it was closed")
@@ -81,13 +81,15 @@ struct BrokerSender {
 
 extension Cluster {
     /// One attempt to get an id for a producer without transactions.
-    func newProducerIdentity() async -> Result<ProducerIdentity, ClientError> {
+    nonisolated func newProducerIdentity() async -> Result<ProducerIdentity, ClientError> {
         var request = InitProducerIdRequest()
         (request.transactionalId, request.transactionTimeoutMs) = (nil, .max)
         do {
-            let response = try await anyConnection(by: deadline).call(request, by: deadline)
-            try ClientError.check(response.errorCode, "a producer id")
-            let identity = ProducerIdentity(response.producerId, response.producerEpoch)
+            let identity = try await askAnyBroker(for: .shared, by: deadline) {
+                let response = try await $0.call(request, by: deadline)
+                try ClientError.check(response.errorCode, "a producer id")
+                return ProducerIdentity(response.producerId, response.producerEpoch)
+            }
             if identity.isValid { return .success(identity) }
             return .failure(
                 .refused(.unknownServerError, "a producer id", reason: "the response has none"))
