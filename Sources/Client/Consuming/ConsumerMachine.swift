@@ -176,14 +176,17 @@ struct ConsumerMachine: Sendable {
 
     private mutating func advanceMetadata(_ wake: inout WakeUpTime) {
         if fetcher.needsMetadata { (catalog.isStale, fetcher.needsMetadata) = (true, false) }
-        guard catalog.isDue(interval: max(settings.metadataInterval.milliseconds, 50), &wake) else {
-            return
+        let watched = group?.membership.watchedTopics ?? []
+        var interval = settings.metadataInterval.milliseconds
+        // Only metadata tells the leader of a classic group that a topic has been created.
+        if watched.contains(where: catalog.awaits) {
+            interval = min(interval, settings.retryDelays.upperBound)
         }
+        guard catalog.isDue(interval: max(interval, 50), &wake) else { return }
         var names: [String]?
         if case .pattern? = subscription?.kind {
             names = nil
         } else {
-            let watched = group?.membership.watchedTopics ?? []
             names =
                 ((topics ?? []) + watched + fetcher.partitions.map(\.topic)).exactSet.sortedTexts
         }

@@ -33,6 +33,11 @@ struct TopicCatalog: Sendable {
 
     func refusal(of name: String) -> ClientError? { refusals[name] }
 
+    /// Whether the topic is not there, and may yet be created.
+    func awaits(_ name: String) -> Bool {
+        topics[name]?.partitions.isEmpty != false && refusals[name]?.isPermanentForTopic != true
+    }
+
     func partition(_ partition: TopicPartition) -> (TopicID, ClusterMetadata.Partition)? {
         guard let topic = topics[partition.topic] else { return nil }
         let (all, guess) = (topic.partitions, Int(partition.partition.rawValue))

@@ -7,6 +7,10 @@ internal import ApusWireProtocol
 /// partitions over until it owns the target, and then reports what it owns. A heartbeat carries only
 /// the fields that have changed, except for the first and any that follows a failure.
 ///
+/// Kafka refuses the join of a static member that it still counts as one, for example after an
+/// outage. The member then leaves under its own member id, which cannot affect another member with
+/// the same instance id, and joins again.
+///
 /// Invariant: a partition is reported as given up only after it was revoked.
 struct HeartbeatMembership: Membership {
     private typealias Assignment = [TopicID: Set<Int32>]
@@ -28,6 +32,8 @@ struct HeartbeatMembership: Membership {
     private var owned: Assignment?
     /// What the coordinator has been told; nil if everything must be sent.
     private var sent: (topics: [String], owned: Assignment)?
+    /// The error of a static member's join, until the member has left.
+    private var unreleased: ClientError?
 
     init(group: String, memberID: String, _ settings: ConsumerSettings) {
         self.group = group
@@ -44,6 +50,10 @@ struct HeartbeatMembership: Membership {
     mutating func advance(
         _ context: MemberContext, _ wake: inout WakeUpTime, into effects: inout [MemberEffect]
     ) {
+        if unreleased != nil {
+            if context.canSend { effects.append(.send(heartbeat(epoch: -2))) }
+            return
+        }
         if context.isSettled {
             owned = pending.take() ?? owned
             reconcile(context, &wake, into: &effects)
@@ -110,9 +120,14 @@ struct HeartbeatMembership: Membership {
         into effects: inout [MemberEffect]
     ) throws(ClientError) {
         guard let response = response as? ConsumerGroupHeartbeatResponse else { return }
-        if let error = ClientError(
+        let error = ClientError(
             response.errorCode, "group \"\(group)\"", reason: response.errorMessage)
-        {
+        if let unreleased { return try left(with: error, after: unreleased) }
+        if let error {
+            if error.isRefusal(.unreleasedInstanceId), settings.instanceID != nil, epoch == 0 {
+                unreleased = error
+                return
+            }
             guard
                 error.isRefusal(.unknownMemberId) || error.isRefusal(.fencedMemberEpoch)
                     || error.isRefusal(.groupIdNotFound) && epoch > 0
@@ -132,6 +147,16 @@ struct HeartbeatMembership: Membership {
         ) { $0.union($1) }
     }
 
+    private mutating func left(with error: ClientError?, after refusal: ClientError)
+        throws(ClientError)
+    {
+        if let error, !error.isRefusal(.unknownMemberId), !error.isRefusal(.groupIdNotFound) {
+            // The instance id belongs to another member.
+            throw error.isRefusal(.fencedInstanceId) ? refusal : error
+        }
+        reset()
+    }
+
     mutating func requestFailed() { sent = nil }
 
     mutating func commitRefused(_ code: ErrorCode, into effects: inout [MemberEffect]) {
@@ -146,7 +171,7 @@ struct HeartbeatMembership: Membership {
 
     mutating func reset() {
         (epoch, nextHeartbeat, sent) = (0, nil, nil)
-        (target, pending, owned) = (nil, nil, nil)
+        (target, pending, owned, unreleased) = (nil, nil, nil, nil)
     }
 
     /// Epoch -2 keeps a static member's partitions for it until its session ends.

@@ -29,6 +29,18 @@ struct MemberTests {
         }
     }
 
+    /// Completes a join and a sync, with this member as the only one.
+    private func lead(_ rig: ConsumerRig) throws {
+        try rig.respond(to: JoinGroupRequest.self) { request, response in
+            var member = JoinGroupResponse.JoinGroupResponseMember()
+            (member.memberId, member.metadata) = ("m", request.protocols[0].metadata)
+            (response.memberId, response.leader, response.members) = ("m", "m", [member])
+            response.protocolName = "range"
+        }
+        rig.wait(50)
+        try rig.respond(to: SyncGroupRequest.self) { $1.assignment = $0.assignments[0].assignment }
+    }
+
     private func subscription(in join: JoinGroupRequest) throws -> ConsumerProtocolSubscription {
         try ConsumerProtocolSubscription(versionPrefixed: join.protocols[0].metadata)
     }
@@ -273,14 +285,7 @@ struct MemberTests {
         let rig = ConsumerRig(member: 1) {
             ($0.groupProtocol, $0.metadataInterval) = (.classic, .seconds(1))
         }
-        try rig.respond(to: JoinGroupRequest.self) { request, response in
-            var member = JoinGroupResponse.JoinGroupResponseMember()
-            (member.memberId, member.metadata) = ("m", request.protocols[0].metadata)
-            (response.memberId, response.leader, response.members) = ("m", "m", [member])
-            response.protocolName = "range"
-        }
-        rig.wait(50)
-        try rig.respond(to: SyncGroupRequest.self) { $1.assignment = $0.assignments[0].assignment }
+        try lead(rig)
         #expect(rig.hooks == [Hook(step: .assigned, partitions: [0])])
         rig.leaders = []
         rig.wait(1_000)
@@ -288,6 +293,46 @@ struct MemberTests {
         rig.leaders = [1, 1]
         rig.wait(1_000)
         #expect(rig.has(JoinGroupRequest.self))
+    }
+
+    @Test("a classic member that starts before its topic exists notices it within a second")
+    func lateTopic() throws {
+        let rig = ConsumerRig(member: 0) { $0.groupProtocol = .classic }
+        try lead(rig)
+        rig.wait(10_000)
+        #expect(rig.metadataRequests < 20)
+        try rig.respond(to: HeartbeatRequest.self)
+        rig.leaders = [1]
+        rig.wait(1_000)
+        try lead(rig)
+        #expect(rig.hooks.last == Hook(step: .assigned, partitions: [0]))
+        let requests = rig.metadataRequests
+        rig.wait(10_000)
+        #expect(rig.metadataRequests == requests)
+    }
+
+    @Test("a static member that its coordinator has kept through an outage joins again")
+    func staticAfterOutage() throws {
+        let rig = try ConsumerRig.reading { $0.instanceID = "one" }
+        rig.wait(45_000)
+        try rig.heartbeat()
+        #expect(try rig.heartbeat(error: .unreleasedInstanceId).memberEpoch == 0)
+        try rig.respond(to: Beat.self, failure: .connectionLost(address: "9", reason: "reset"))
+        rig.wait(100)
+        let leave = try rig.heartbeat(epoch: -2)
+        #expect(leave.memberEpoch == -2 && leave.memberId == "m" && leave.instanceId == "one")
+        let join = try rig.heartbeat(epoch: 2, assigning: [0])
+        #expect(join.memberEpoch == 0 && join.subscribedTopicNames == ["t"])
+        #expect(try rig.poll().isEmpty && rig.hooks.last == Hook(step: .assigned, partitions: [0]))
+    }
+
+    @Test("a static member whose instance id belongs to another member ends")
+    func staticTwin() throws {
+        let rig = ConsumerRig(member: 1) { $0.instanceID = "one" }
+        try rig.heartbeat(error: .unreleasedInstanceId)
+        try rig.heartbeat(error: .fencedInstanceId)
+        let error = #expect(throws: KafkaError.self) { try rig.poll() }
+        #expect(error?.code == ErrorCode.unreleasedInstanceId.rawValue && !rig.has(Beat.self))
     }
 
     @Test("a static member does not give up its place when it closes")
