@@ -33,6 +33,7 @@ final class Processor: Sendable {
     private let state: Mutex<State>
 
     private var cluster: Cluster { kafka.cluster }
+    private var copies: FailedRecords { FailedRecords(kafka: kafka, plan: plan) }
 
     init(
         _ kafka: Kafka, _ plan: RetryPlan, concurrency: Int, order: ProcessingOrder,
@@ -54,7 +55,7 @@ final class Processor: Sendable {
     }
 
     func run(_ given: ConsumerSettings) async throws {
-        try await createTargets()
+        try await copies.createTopics()
         var settings = given
         settings.commitMode = .marked
         let hooks = ConsumerHooks(
@@ -78,24 +79,6 @@ final class Processor: Sendable {
             if let failure = state.withLock({ $0.failure }) { throw failure }
             try Task.checkCancellation()
             do { try end?.get() } catch { throw KafkaError.wrapping(error) }
-        }
-    }
-
-    /// Retry topics and dead letters get as many partitions as the source.
-    private func createTargets() async throws {
-        if plan.targets.isEmpty { return }
-        let source = plan.stages[0].topic
-        let known: ClusterMetadata
-        do { known = try await cluster.describe(topics: [source] + plan.targets) } catch {
-            throw KafkaError.wrapping(error)
-        }
-        let partitions = (try? known.topic(source)).map { Int32(clamping: $0.partitions.count) }
-        for name in plan.targets where (try? known.topic(name)) == nil {
-            do { try await kafka.admin.createTopic(name, partitions: partitions) } catch let error
-                as KafkaError where error.kind == .topicExists
-            {
-                continue
-            }
         }
     }
 
@@ -251,9 +234,7 @@ final class Processor: Sendable {
                 let stage = plan.stages[plan.stage(of: record)]
                 guard !RetryPlan.isFatal(error), let pause = stage.pause(afterFailures: failures)
                 else {
-                    guard let copy = plan.copy(of: record, error: error, now: cluster.clock.wall())
-                    else { throw error }
-                    try await kafka.send(copy)
+                    try await copies.write(record, error: error)
                     return true
                 }
                 let next = cluster.clock.monotonic().adding(milliseconds: pause)

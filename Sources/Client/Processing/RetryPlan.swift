@@ -26,6 +26,8 @@ struct RetryPlan: Sendable {
     private static let due = "retry_topic-backoff-timestamp"
     private static let firstTimestamp = "retry_topic-original-timestamp"
     private static let owner = "kafka_dlt-original-consumer-group"
+    /// Not one of Spring's.
+    private static let omitted = "apus_dlt-omitted"
     /// Spring has two names for each fact of a failure: one in its retry topics and their dead
     /// letters, and one in dead letters that follow no retry topic.
     private static let prefixes = (retry: "kafka_", deadLetter: "kafka_dlt-")
@@ -85,9 +87,11 @@ struct RetryPlan: Sendable {
     }
 
     /// The record's copy for the next retry topic or the dead letters. nil if there is neither.
-    func copy(of record: RawRecord, error: any Error, now: Timestamp) -> ProducerRecord? {
+    func copy(of record: RawRecord, error: any Error, now: Timestamp, skipsRetries: Bool = false)
+        -> ProducerRecord?
+    {
         let number = stage(of: record)
-        let next = Self.isFatal(error) ? nil : stages.dropFirst(number + 1).first
+        let next = skipsRetries || Self.isFatal(error) ? nil : stages.dropFirst(number + 1).first
         guard let topic = next?.topic ?? deadLetters else { return nil }
         let (retry, deadLetter) = Self.prefixes
         let replaced = [retry, deadLetter].flatMap { [$0 + "original-", $0 + "exception-"] }
@@ -119,6 +123,17 @@ struct RetryPlan: Sendable {
         }
         return ProducerRecord(
             topic: topic, key: record.rawKey, value: record.rawValue, headers: headers)
+    }
+
+    /// A dead letter that says only where its record is and why it failed. A short key is kept, and
+    /// the value is empty, because a compacted topic needs a key and would take null for a deletion.
+    static func withoutContents(_ letter: ProducerRecord) -> ProducerRecord {
+        let facts = letter.headers.filter {
+            $0.name.hasPrefix(prefixes.deadLetter) && $0.value?.count ?? 0 <= 2048
+        }
+        return ProducerRecord(
+            topic: letter.topic, key: letter.key.map { $0.count <= 1024 ? $0 : "" }, value: "",
+            headers: facts.suffix(16) + [KafkaHeader(omitted, "too large")])
     }
 
     /// Where the record was first read. One from a retry topic says so in its headers.
