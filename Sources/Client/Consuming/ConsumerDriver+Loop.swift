@@ -45,7 +45,9 @@ extension ConsumerDriver {
                     try state.machine.ask(needsAdvance: &needsAdvance)
                     let records = try state.machine.takeBatch(
                         limit: limit, needsAdvance: &needsAdvance)
-                    let isDue = isLate || state.milestones != state.machine.milestones
+                    let isDue =
+                        isLate || state.milestones != state.machine.milestones
+                        || state.machine.needsLoopCommit
                     state.milestones = state.machine.milestones
                     state.handedOut += records.count
                     if !records.isEmpty || isDue && !state.machine.isAtEnd { return records }

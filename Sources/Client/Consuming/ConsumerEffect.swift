@@ -81,4 +81,11 @@ extension ClientError {
     static func omitted(_ subject: String) -> ClientError {
         .refused(.networkException, subject, reason: "missing from the response")
     }
+
+    /// Offsets belong to a topic that no longer exists.
+    static func topicGone(_ subject: String) -> ClientError {
+        .refused(.unknownTopicId, subject, reason: "the topic has been deleted")
+    }
+
+    var isUnknownTopic: Bool { isRefusal(.unknownTopicId) || isRefusal(.unknownTopicOrPartition) }
 }

@@ -47,7 +47,9 @@ extension ConsumerMachine {
     var milestones: Int { rebalances + fetcher.finishes }
 
     /// Whether asking would return a record, throw or end the loop.
-    var hasNews: Bool { !isRunning || failure != nil || fetcher.hasWork || isAtEnd }
+    var hasNews: Bool {
+        !isRunning || failure != nil || fetcher.hasWork || isAtEnd || needsLoopCommit
+    }
 
     // MARK: Positions
 
@@ -96,7 +98,7 @@ extension ConsumerMachine {
             guard let position = isCareful ? fetcher.committable(reader) : reader.position,
                 position.offset != reader.committed || group?.commits.isEmpty == false
             else { continue }
-            offsets[reader.partition] = GroupOffset(position)
+            offsets[reader.partition] = reader.groupOffset(position)
         }
         return offsets
     }
@@ -114,16 +116,24 @@ extension ConsumerMachine {
             if lease ?? .max < fetcher.readers[try place(of: partition)].firstLease {
                 throw .notAssigned(partition)
             }
+            if fetcher.isOfReplacedTopic(offset, in: partition) {
+                throw .other(.topicGone("commit of partition \(partition)"))
+            }
             guard offset.offset >= 0, offset.metadata.utf8.count <= Int16.max else {
                 throw .other(.invalid("\(partition): a negative offset, or metadata over 32 KiB"))
             }
         }
+        var identified = offsets
         for (partition, offset) in offsets {
+            let place = try place(of: partition)
+            if offset.topicID == .zero {
+                identified[partition]?.topicID = fetcher.readers[place].topicID
+            }
             // Otherwise the next automatic commit could go back before this one.
             fetcher.markDone(partition, offset.position, lease: nil)
-            fetcher.readers[try place(of: partition)].done = offset.position
+            fetcher.readers[place].done = offset.position
         }
-        enqueue(offsets, waiter: waiter, now: now)
+        enqueue(identified, waiter: waiter, now: now)
     }
 
     /// Queues a commit of what is done in these partitions and not committed yet.
@@ -135,7 +145,7 @@ extension ConsumerMachine {
             guard let done = fetcher.committable(reader), done.offset != reader.committed,
                 reader.isInRange || done == reader.done
             else { continue }
-            offsets[reader.partition] = GroupOffset(done)
+            offsets[reader.partition] = reader.groupOffset(done)
         }
         enqueue(offsets, waiter: nil, now: now)
     }

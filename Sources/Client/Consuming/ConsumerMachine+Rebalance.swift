@@ -98,7 +98,9 @@ extension ConsumerMachine {
                 guard !isRunning, !fetcher.readers.isEmpty else { return }
                 beginHandover(to: nil)
             case .draining(let change):
-                if isRunning, fetcher.isHolding(change.revoked) { return }
+                let isBusy =
+                    fetcher.isHolding(change.revoked) || awaitsLoopCommit(of: change.revoked)
+                if isRunning, isBusy { return }
                 handover = .revoking(change)
                 if !change.revoked.isEmpty { runHook(.revoked, change.revoked) }
             case .revoking(let change):

@@ -121,6 +121,7 @@ struct ConsumerMachine: Sendable {
         }
         fetcher.apply(catalog, isFresh: true, now: now)
         topics = subscription?.topics(in: catalog)
+        fetcher.history.keep(((topics ?? []) + fetcher.partitions.map(\.topic)).exactSet)
         for name in topics ?? [] {
             if let refusal = catalog.refusal(of: name), refusal.isPermanentForTopic {
                 throw refusal

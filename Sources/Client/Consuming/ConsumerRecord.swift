@@ -39,7 +39,7 @@ public struct ConsumerRecord<Key, Value>: Sendable {
     /// How often a share group has delivered it, this time included. 0 outside `Kafka.work`.
     public var deliveryCount: Int { Int(raw.batch.deliveryCount) }
     /// What to commit once this record is done.
-    public var nextOffset: GroupOffset { GroupOffset(raw.next) }
+    public var nextOffset: GroupOffset { raw.nextOffset }
 
     /// For `apus`, which prints records of log files in the same way.
     package var stored: (record: Record, partition: TopicPartition) {
@@ -101,6 +101,8 @@ extension RawRecord {
         }
     }
 
+    var nextOffset: GroupOffset { GroupOffset(next, in: batch.topicID) }
+
     var id: RecordID {
         RecordID(topicID: batch.topicID, partition: batch.partition, offset: place.offset)
     }
@@ -109,7 +111,7 @@ extension RawRecord {
         var offsets: [KafkaPartition: GroupOffset] = [:]
         for (index, record) in records.enumerated()
         where index + 1 == records.count || records[index + 1].batch !== record.batch {
-            offsets[KafkaPartition(record.batch.partition)] = GroupOffset(record.next)
+            offsets[KafkaPartition(record.batch.partition)] = record.nextOffset
         }
         return offsets
     }

@@ -45,6 +45,9 @@ final class ConsumerRequests: Sendable {
             }
         let deadline = cluster.deadline
         let connection = try await cluster.connection(to: call.broker, for: purpose, by: deadline)
+        if let commit = request as? OffsetCommitRequest {
+            return try await connection.commit(commit, atMost: call.versionLimit, by: deadline)
+        }
         return try await connection.call(
             request, atMost: call.versionLimit, by: deadline.adding(milliseconds: call.patience),
             patience: call.patience)

@@ -92,6 +92,9 @@ public struct ConsumerSettings: Sendable {
     /// For `apus`: a topic that is missing from the metadata is an error at once.
     package var failsOnMissingTopic = false
 
+    /// For `transform`: see `ConsumerMachine+LoopCommits.swift`.
+    var commitsInLoop = false
+
     // From the client's settings.
     var metadataInterval = Duration.seconds(300)
     var commitTimeout = Duration.seconds(60)

@@ -119,6 +119,9 @@ public struct TopicSubscription: Sendable {
 }
 
 /// How far a group has read a partition.
+///
+/// One that comes from a record or a consumer belongs to the topic that was read. It cannot be
+/// committed to a topic that was created again under the same name.
 public struct GroupOffset: Sendable, Hashable {
     /// The offset of the next record to read.
     public var offset: Int64
@@ -126,6 +129,8 @@ public struct GroupOffset: Sendable, Hashable {
     public var leaderEpoch: Int32?
     /// Text that the coordinator stores with the offset.
     public var metadata: String
+    /// Zero if it is not known.
+    var topicID = TopicID.zero
 
     /// Creates an offset to commit.
     public init(_ offset: Int64, leaderEpoch: Int32? = nil, metadata: String = "") {
@@ -134,11 +139,21 @@ public struct GroupOffset: Sendable, Hashable {
         self.metadata = metadata
     }
 
-    init(_ position: LogPosition) {
+    init(_ position: LogPosition, in topicID: TopicID) {
         self.init(
             position.offset.rawValue,
             leaderEpoch: position.epoch < .zero ? nil : position.epoch.rawValue)
+        self.topicID = topicID
     }
+
+    /// Compares the offset, the leader epoch and the metadata.
+    public static func == (left: Self, right: Self) -> Bool {
+        left.offset == right.offset && left.leaderEpoch == right.leaderEpoch
+            && left.metadata == right.metadata
+    }
+
+    /// Hashes the offset.
+    public func hash(into hasher: inout Hasher) { hasher.combine(offset) }
 
     var position: LogPosition {
         LogPosition(offset: Offset(offset), epoch: LeaderEpoch(leaderEpoch ?? -1))

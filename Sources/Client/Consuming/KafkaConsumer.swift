@@ -21,7 +21,8 @@ public struct KafkaConsumer: Sendable {
         driver.state.withLock { state in
             var positions: [KafkaPartition: GroupOffset] = [:]
             for reader in state.machine.fetcher.readers {
-                positions[KafkaPartition(reader.partition)] = reader.position.map(GroupOffset.init)
+                positions[KafkaPartition(reader.partition)] = reader.position.map(
+                    reader.groupOffset)
             }
             return positions
         }
@@ -79,7 +80,8 @@ public struct KafkaConsumer: Sendable {
     /// Cancellation ends the wait, but not the commit.
     ///
     /// - Throws: `notAssigned` if the group has gone on without this member. Other members then read
-    ///   the records again.
+    ///   the records again. `unknownTopic` if the records' topic has been deleted, even if there is
+    ///   a new one of that name.
     public func commit() async throws {
         try await driver.commit { [isOfHook] in $0.offsetsToCommit(onlyFinished: isOfHook) }
     }
@@ -122,7 +124,8 @@ public struct KafkaConsumer: Sendable {
     /// that the consumer does not own are ignored, and so is the offsets' metadata.
     public func markDone(_ offsets: [KafkaPartition: GroupOffset]) {
         driver.state.withLock { state in
-            for (partition, offset) in offsets {
+            for (partition, offset) in offsets
+            where !state.machine.fetcher.isOfReplacedTopic(offset, in: partition.base) {
                 state.machine.fetcher.markDone(partition.base, offset.position, lease: nil)
             }
         }

@@ -42,18 +42,20 @@ struct CommitQueue: Sendable {
         var request = OffsetCommitRequest()
         (request.groupId, request.generationIdOrMemberEpoch) = (member.groupID, member.generation)
         (request.memberId, request.groupInstanceId) = (member.memberID, member.instanceID)
-        request.topics = offsets.keys.sorted().byTopic.map { name, indexes in
-            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            topic.name = name
-            topic.partitions = indexes.compactMap { index in
-                guard let offset = offsets[TopicPartition(name, index)] else { return nil }
-                var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-                (part.partitionIndex, part.committedOffset) = (index, offset.offset)
-                part.committedLeaderEpoch = offset.leaderEpoch ?? -1
-                part.committedMetadata = offset.metadata
-                return part
+        for (partition, offset) in offsets.sorted(by: { $0.key < $1.key }) {
+            let last = request.topics.last
+            if last?.name.exact != partition.topic.exact || last?.topicId != offset.topicID {
+                var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+                (topic.name, topic.topicId) = (partition.topic, offset.topicID)
+                request.topics.append(topic)
             }
-            return topic
+            var part = OffsetCommitRequest.OffsetCommitRequestPartition()
+            (part.partitionIndex, part.committedOffset) = (
+                partition.partition.rawValue, offset.offset
+            )
+            part.committedLeaderEpoch = offset.leaderEpoch ?? -1
+            part.committedMetadata = offset.metadata
+            request.topics[request.topics.count - 1].partitions.append(part)
         }
         return request
     }
@@ -64,19 +66,24 @@ struct CommitQueue: Sendable {
         return isAbandoned ? nil : sentIn
     }
 
-    /// The first error of a response to the first commit. A partition that is left out is one.
+    /// The first error of a response to the first commit. A partition that is left out is one. An
+    /// unknown topic counts last, so that it does not keep the other topics from being retried.
     func error(in response: OffsetCommitResponse) -> ClientError? {
-        var open = Set(commits.first?.offsets.keys.map { $0 } ?? [])
+        var open = commits.first?.offsets ?? [:]
+        let names = Dictionary(open.map { ($1.topicID, $0.topic) }) { $1 }
+        var unknownTopic: ClientError?
         for topic in response.topics {
+            let name = topic.name.isEmpty ? names[topic.topicId] ?? "" : topic.name
             for part in topic.partitions {
-                let partition = TopicPartition(topic.name, part.partitionIndex)
-                guard open.remove(partition) != nil else { continue }
-                if let error = ClientError(part.errorCode, "commit of partition \(partition)") {
-                    return error
-                }
+                let partition = TopicPartition(name, part.partitionIndex)
+                guard open.removeValue(forKey: partition) != nil,
+                    let error = ClientError(part.errorCode, "commit of partition \(partition)")
+                else { continue }
+                guard error.isUnknownTopic else { return error }
+                unknownTopic = unknownTopic ?? error
             }
         }
-        return open.min().map { .omitted("commit of partition \($0)") }
+        return open.keys.min().map { .omitted("commit of partition \($0)") } ?? unknownTopic
     }
 
     /// Ends the first commit, and returns its offsets.

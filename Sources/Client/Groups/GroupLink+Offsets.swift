@@ -4,8 +4,8 @@ internal import ApusWireProtocol
 // Committing offsets, and reading those that were committed.
 
 extension GroupLink {
-    /// From version 10 on, topics are named by id.
-    private static let versionLimit: Int16 = 9
+    /// From version 10 on, topics are named only by id.
+    private static func versionLimit(for ids: [TopicID]) -> Int16 { ids.contains(.zero) ? 9 : .max }
 
     mutating func advanceOffsets(
         _ fetcher: Fetcher, _ wake: inout WakeUpTime, into effects: inout [ConsumerEffect]
@@ -23,18 +23,21 @@ extension GroupLink {
         {
             let call = BrokerCall(
                 purpose: .commit, broker: coordinator, request: request,
-                versionLimit: Self.versionLimit)
+                versionLimit: Self.versionLimit(for: request.topics.map(\.topicId)))
             effects.append(.call(call))
         }
         guard offsetsAsked == nil, commits.sentIn == nil else { return }
         let waiting = fetcher.readers.filter {
-            if case .awaitingCommitted = $0.state { $0.isActive } else { false }
+            // Without metadata, it is not known which topic of that name the offset would be for.
+            guard case .awaitingCommitted = $0.state else { return false }
+            return $0.isActive && ($0.topicID != .zero || $0.leader != nil)
         }
         guard !waiting.isEmpty, wake.isDue(offsetsBackoff.retryAt) else { return }
         offsetsAsked = Dictionary(waiting.map { ($0.partition, $0.lease) }) { $1 }
         let call = BrokerCall(
             purpose: .committedOffsets, broker: coordinator,
-            request: offsetFetch(waiting.map(\.partition)), versionLimit: Self.versionLimit)
+            request: offsetFetch(waiting),
+            versionLimit: Self.versionLimit(for: waiting.map(\.topicID)))
         effects.append(.call(call))
     }
 
@@ -53,16 +56,14 @@ extension GroupLink {
             case .failure(let error): error
             }
         guard let error = failure else {
-            for (partition, offset) in commits.end(nil, into: &effects) {
-                guard let place = fetcher.places[partition] else { continue }
-                fetcher.readers[place].committed = Offset(offset.offset)
-            }
+            fetcher.noteCommitted(commits.end(nil, into: &effects))
             return []
         }
         reconsiderCoordinator(after: error)
         var wanted: [MemberEffect] = []
+        if error.isUnknownTopic { wanted.append(.needsMetadata) }
         // A deleted topic would hold up all later commits.
-        var isRetried = error.isRetriable && !error.isRefusal(.unknownTopicOrPartition)
+        var isRetried = error.isRetriable && !error.isUnknownTopic
         let code = Self.membershipErrors.first(where: error.isRefusal)
         if let code {
             // The member still owns the partitions, and is about to learn their new generation.
@@ -90,21 +91,22 @@ extension GroupLink {
     // MARK: OffsetFetch
 
     /// With RequireStable, the coordinator refuses while a transaction is about to commit offsets.
-    private func offsetFetch(_ partitions: [TopicPartition]) -> OffsetFetchRequest {
+    private func offsetFetch(_ readers: [PartitionReader]) -> OffsetFetchRequest {
         var request = OffsetFetchRequest()
         request.requireStable = true
         // Up to version 7.
         request.groupId = id
-        request.topics = partitions.byTopic.map { name, indexes in
+        request.topics = readers.map(\.partition).byTopic.map { name, indexes in
             var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
             (topic.name, topic.partitionIndexes) = (name, indexes)
             return topic
         }
         var group = OffsetFetchRequest.OffsetFetchRequestGroup()
         group.groupId = id
-        group.topics = partitions.byTopic.map { name, indexes in
+        group.topics = readers.byTopic(\.partition.topic).map { name, readers in
             var topic = OffsetFetchRequest.OffsetFetchRequestTopics()
-            (topic.name, topic.partitionIndexes) = (name, indexes)
+            (topic.name, topic.topicId) = (name, readers[0].topicID)
+            topic.partitionIndexes = readers.map(\.partition.partition.rawValue)
             return topic
         }
         request.groups = [group]
@@ -122,7 +124,8 @@ extension GroupLink {
         case .success(let response as OffsetFetchResponse):
             let code = response.groups.first?.errorCode ?? response.errorCode
             failure = ClientError(code, "offsets of group \"\(id)\"")
-            if failure == nil { found = response.positions }
+            let names = Dictionary(fetcher.readers.map { ($0.topicID, $0.partition.topic) }) { $1 }
+            if failure == nil { found = response.positions(names) }
         case .success: break
         case .failure(let error): failure = error
         }
@@ -134,6 +137,7 @@ extension GroupLink {
                 continue
             }
             if let error = ClientError(code, "offset of partition \(partition)") {
+                if error.isUnknownTopic { fetcher.needsMetadata = true }
                 if failure?.isRetriable != false { failure = error }
             } else {
                 fetcher.begin(place, committed: position.offset < .zero ? nil : position)
@@ -151,11 +155,21 @@ extension GroupLink {
 }
 
 extension Fetcher {
+    mutating func noteCommitted(_ offsets: [TopicPartition: GroupOffset]) {
+        for (partition, offset) in offsets {
+            guard let place = places[partition], readers[place].topicID == offset.topicID
+            else { continue }
+            readers[place].committed = Offset(offset.offset)
+        }
+    }
+
     fileprivate mutating func begin(_ place: Int, committed: LogPosition?) {
         readers[place].committed = committed?.offset
         // After a rewind, looking up `latest` again would skip what was read and not committed.
         if let position = committed ?? readers[place].first {
             readers[place].begin(at: position)
+        } else if history.isReplacement(readers[place].partition.topic) {
+            restart(place, .lookingUp(.earliest))
         } else if let start = settings.start {
             restart(place, .lookingUp(start.kind))
         } else {
@@ -166,7 +180,9 @@ extension Fetcher {
 
 extension OffsetFetchResponse {
     /// From the layout of any version.
-    fileprivate var positions: [TopicPartition: (position: LogPosition, code: Int16)] {
+    fileprivate func positions(_ names: [TopicID: String]) -> [TopicPartition: (
+        position: LogPosition, code: Int16
+    )] {
         var positions: [TopicPartition: (position: LogPosition, code: Int16)] = [:]
         func add(_ topic: String, _ index: Int32, _ offset: Int64, _ epoch: Int32, _ code: Int16) {
             let position = LogPosition(offset: Offset(offset), epoch: LeaderEpoch(epoch))
@@ -180,9 +196,10 @@ extension OffsetFetchResponse {
             }
         }
         for topic in groups.first?.topics ?? [] {
+            let name = topic.name.isEmpty ? names[topic.topicId] ?? "" : topic.name
             for part in topic.partitions {
                 add(
-                    topic.name, part.partitionIndex, part.committedOffset,
+                    name, part.partitionIndex, part.committedOffset,
                     part.committedLeaderEpoch, part.errorCode)
             }
         }

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusWireProtocol
+internal import Synchronization
 
 extension Kafka {
     /// Reads a topic as a member of a group, and runs each batch in a transaction. What `body`
@@ -11,6 +12,9 @@ extension Kafka {
     ///             try await transaction.enqueue(Invoice(record.value), to: invoices)
     ///         }
     ///     }
+    ///
+    /// Positions that have moved without a record, such as a start at `.latest` or one past a
+    /// transaction marker, are committed as in `consume`, in transactions of their own if need be.
     ///
     /// If the member loses its partitions or the broker asks for an abort, the transaction is
     /// aborted and reading goes back to the committed offsets. `body` may then see records again.
@@ -29,19 +33,22 @@ extension Kafka {
         _ body: (ConsumerBatch<Key, Value>, KafkaTransaction) async throws -> Void
     ) async throws {
         var settings = settings ?? self.settings.consumer
-        (settings.commitMode, settings.readsCommitted) = (.manual, true)
+        (settings.commitMode, settings.commitsInLoop, settings.readsCommitted) = (
+            .manual, true, true
+        )
         var loop = TransformLoop(try transactionalProducer(transactionalID), cluster)
         // Aborts what a predecessor left open. Until then the group's offsets cannot be read.
         try await loop.producer.run { _ in }
+        let interval = settings.commitInterval
         try await consume(topic, group: group, until: end, settings: settings, hooks: hooks) {
             records in
             // Partitions are revoked only between batches, when no transaction is open.
-            while let batch = try await records.nextBatch(within: nil) {
-                if batch.isEmpty { continue }
-                try await loop.run(batch.nextOffsets, of: records.consumer) {
-                    try await body(batch, $0)
+            while let batch = try await records.nextBatch(within: interval) {
+                try await loop.commit(batch.nextOffsets, of: records.consumer) {
+                    if !batch.isEmpty { try await body(batch, $0) }
                 }
             }
+            try await loop.commit([:], of: records.consumer) { _ in }
         }
     }
 }
@@ -65,12 +72,28 @@ private struct TransformLoop {
         self.cluster = cluster
     }
 
-    /// Commits a batch, or else rewinds the consumer or throws.
-    mutating func run(
-        _ offsets: [KafkaPartition: GroupOffset], of consumer: KafkaConsumer,
+    /// Commits a batch and all other positions, or else rewinds the consumer or throws.
+    mutating func commit(
+        _ batch: [KafkaPartition: GroupOffset], of consumer: KafkaConsumer,
         isolation: isolated (any Actor)? = #isolation,
         _ body: (KafkaTransaction) async throws -> Void
     ) async throws {
+        let due = consumer.driver.state.withLock { $0.machine.holdUncommitted() }
+        // First, so that no later call looks up `latest` again and skips a batch that has failed.
+        guard try await run(due.starts, of: consumer, { _ in }) else { return }
+        // The batch's own offsets matter if its partitions were lost or moved meanwhile.
+        let offsets = due.positions.merging(batch.map { ($0.base, $1) }) { position, _ in position }
+        try await run(offsets, of: consumer, body)
+    }
+
+    /// Returns false if it has rewound the consumer.
+    @discardableResult
+    private mutating func run(
+        _ offsets: [TopicPartition: GroupOffset], of consumer: KafkaConsumer,
+        isolation: isolated (any Actor)? = #isolation,
+        _ body: (KafkaTransaction) async throws -> Void
+    ) async throws -> Bool {
+        if offsets.isEmpty { return true }
         do {
             try await producer.run { transaction in
                 try await body(transaction)
@@ -78,10 +101,13 @@ private struct TransformLoop {
                 guard let member = consumer.groupMetadata else {
                     throw KafkaError.transactionAborted("the member has lost its partitions")
                 }
-                try await transaction.commit(offsets, as: member)
+                let positions = Dictionary(offsets.map { (KafkaPartition($0), $1) }) { $1 }
+                try await transaction.commit(positions, as: member)
             }
+            consumer.driver.step { state, _ in state.machine.fetcher.noteCommitted(offsets) }
             pauses = RetryPauses()
-        } catch let error as KafkaError where Self.isPassing(error) {
+            return true
+        } catch let error as KafkaError where Self.isPassing(error, offsets) {
             let (now, limits) = (cluster.clock.monotonic(), cluster.configuration)
             if pauses.failures >= 5, pauses.hasLasted(limits.timeoutMilliseconds, at: now) {
                 throw error
@@ -89,11 +115,18 @@ private struct TransformLoop {
             consumer.seekToCommitted()
             cluster.events.post(.transactionAborted, .warning, "reading a batch again: \(error)")
             await cluster.pause(milliseconds: pauses.failed(at: now, limits.backoffMilliseconds))
+            return false
         }
     }
 
-    private static func isPassing(_ error: KafkaError) -> Bool {
+    private static func isPassing(_ error: KafkaError, _ offsets: [TopicPartition: GroupOffset])
+        -> Bool
+    {
         guard error.isDefinite, error.kind != .fenced else { return false }
+        // The input has been deleted. The consumer waits for a new topic of that name.
+        if case .missing(.topic(let name))? = error.cause as? ClientError {
+            return offsets.keys.contains { $0.topic.exact == name.exact }
+        }
         return error.kind == .transactionAborted
             || passingErrors.contains { $0.rawValue == error.code }
     }

@@ -51,6 +51,7 @@ extension TransactionMachine.Call {
             request.transactionalId = id
             (request.producerId, request.producerEpoch) = (producer, epoch)
             let response = try await connection.call(request, atMost: limit, by: deadline)
+            try await connection.requireTopics(of: offsets.positions, by: deadline)
             let results = response.topics.flatMap { topic in
                 topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
             }

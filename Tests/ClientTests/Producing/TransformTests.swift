@@ -110,4 +110,44 @@ struct TransformTests {
             }
         }
     }
+
+    @Test("the offset passes a trailing marker, so retention leaves it in range")
+    func trailingMarker() async throws {
+        try await withTopic { cluster in
+            let kafka = cluster.kafka()
+            try await kafka.transaction(id: "writer") { _ = try await $0.send("one", to: .text) }
+            try await until { (try? await cluster.storedRecords().count) == 2 }
+            try await kafka.transform(.text, group: "g", transactionalID: "x", until: .end) {
+                _, _ in
+            }
+            try await until { await kafka.committed().first != nil }
+            #expect(await kafka.committed() == [2])
+        }
+    }
+
+    @Test("from the latest, a restart skips nothing: not in a quiet partition, not a failed batch")
+    func startAtLatest() async throws {
+        try await withTopic(partitions: 2) { cluster in
+            let kafka = cluster.kafka()
+            var settings = ConsumerSettings.brisk
+            (settings.start, settings.commitInterval) = (.latest, .seconds(600))
+            try await kafka.send("before", to: .text, partition: 1)
+            let consumer = Shared<KafkaConsumer?>(nil)
+            let hooks = ConsumerHooks(assigned: { new in consumer.change { $0 = new.consumer } })
+            let first = Task { [settings] in
+                try await kafka.transform(
+                    .text, group: "g", transactionalID: "x", settings: settings, hooks: hooks
+                ) { _, _ in throw NeverHappened() }
+            }
+            try await until { consumer.now?.positions.count == 2 }
+            try await kafka.send("failed", to: .text, partition: 0)
+            await #expect(throws: NeverHappened.self) { try await first.value }
+            try await kafka.send("quiet", to: .text, partition: 1)
+            var seen: [String] = []
+            try await kafka.transform(
+                .text, group: "g", transactionalID: "x", until: .end, settings: settings
+            ) { batch, _ in seen += try batch.map { try $0.value } }
+            #expect(seen.sorted() == ["failed", "quiet"])
+        }
+    }
 }

@@ -15,6 +15,7 @@ extension Fetcher {
     /// Sends a request to every idle broker that has work. Lookups and validations go first, so that
     /// their partitions can be part of the next fetch.
     mutating func advance(_ wake: inout WakeUpTime, into effects: inout [ConsumerEffect]) {
+        reportReplacedTopics(into: &effects)
         let hasRoom = makeRoom()
         var work: [BrokerID: Work] = [:]
         for place in readers.indices where readers[place].isReadable {

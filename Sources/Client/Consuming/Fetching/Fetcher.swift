@@ -40,6 +40,7 @@ struct Fetcher: Sendable {
     var links: [BrokerID: Link] = [:]
     /// Where reading stops. Kept through rebalances, so that the end does not move.
     var ends: [TopicPartition: Offset] = [:]
+    var history = TopicHistory()
     var needsMetadata = false
 
     /// Counts the loop's requests for records. Each one gives back what the one before was given.
@@ -95,6 +96,7 @@ struct Fetcher: Sendable {
 
     mutating func remove(_ partitions: [TopicPartition]) {
         let gone = Set(partitions)
+        for reader in readers where gone.contains(reader.partition) { history.note(reader) }
         readers.removeAll { gone.contains($0.partition) }
         reindex()
     }
@@ -108,6 +110,7 @@ struct Fetcher: Sendable {
 
     mutating func restart(_ place: Int, _ state: PartitionReader.State) {
         let serial = nextSerial()
+        history.note(readers[place])
         readers[place].restart(state, serial: serial)
         readers[place].backoff = RetryPauses()
     }
@@ -126,11 +129,12 @@ struct Fetcher: Sendable {
 
     /// - Parameter isFresh: whether the response has just arrived, and was asked for these topics.
     mutating func apply(_ catalog: TopicCatalog, isFresh: Bool, now: MonotonicTime) {
+        noticeReplacedTopics(in: catalog)
         for place in readers.indices {
             let partition = readers[place].partition
             let found = catalog.partition(partition)
             if let (topicID, described) = found {
-                if topicID != .zero { setTopicID(topicID, of: place) }
+                if topicID != .zero { readers[place].topicID = topicID }
                 setLeader(described.leader, epoch: described.leaderEpoch, of: place)
             }
             guard isFresh, readers[place].isReadable, catalog.covers(partition.topic) else {
@@ -150,19 +154,6 @@ struct Fetcher: Sendable {
                 backOff(place, .refused(.leaderNotAvailable, "partition \(partition)"), now: now)
             }
         }
-    }
-
-    /// A new id under an old name is a new topic, whose offsets and epochs begin again.
-    private mutating func setTopicID(_ id: TopicID, of place: Int) {
-        let old = readers[place]
-        readers[place].topicID = id
-        guard old.topicID != .zero, old.topicID != id else { return }
-        (readers[place].leaderEpoch, readers[place].first) = (.none, nil)
-        (readers[place].done, readers[place].committed, readers[place].logEnd) = (nil, nil, nil)
-        if case .end = until.kind { (ends[old.partition], readers[place].end) = (nil, nil) }
-        guard let position = old.position else { return }
-        restart(place, .lookingUp(.earliest))
-        readers[place].lost = (.topicRecreated, position.offset)
     }
 
     /// News from an older leader epoch is ignored. Brokers that have no epochs send -1.

@@ -33,6 +33,8 @@ struct PartitionReader: Sendable {
     var backoff = RetryPauses()
 
     var topicID = TopicID.zero
+    /// The loop's request that was holding records when their topic was replaced.
+    var replacedDuring = -1
     var leader: BrokerID?
     var leaderEpoch = LeaderEpoch.none
     /// The leader epoch in which `fetchPosition` is known to be in the log.
@@ -75,6 +77,8 @@ struct PartitionReader: Sendable {
 
     var isReadable: Bool { isActive && !isPaused }
     var hasBuffer: Bool { open != nil || !queued.isEmpty }
+
+    func groupOffset(_ position: LogPosition) -> GroupOffset { GroupOffset(position, in: topicID) }
 
     var isFinished: Bool {
         guard let position, let end else { return false }
