@@ -195,6 +195,7 @@ let package = Package(
             [
                 "ApusBrokerHarness", "ApusClient", "ApusJSON", "ApusWireProtocol",
                 "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
+                "ApusLogShapes", "LogCore",
             ]
         ),
         tests(
