@@ -184,6 +184,25 @@ struct MemberTests {
         #expect(try rig.poll().isEmpty)
     }
 
+    @Test("a revocation waits until transform has committed a partition that had no records")
+    func quietRevocation() throws {
+        let rig = ConsumerRig(member: 1) {
+            ($0.start, $0.commitMode, $0.commitsInLoop) = (.latest, .manual, true)
+        }
+        try rig.heartbeat(assigning: [0])
+        try rig.foundCommitted(-1)
+        try rig.lookedUp(5)
+        try rig.heartbeat(epoch: 2, assigning: [])
+        #expect(rig.machine.hasNews && rig.hooks.last?.step == .assigned)
+        try rig.poll()
+        let due = rig.machine.holdUncommitted()
+        #expect(due.starts == [first: GroupOffset(5)] && due.positions.isEmpty)
+        rig.perform { $0.fetcher.noteCommitted(due.starts) }
+        #expect(rig.hooks.last?.step == .assigned)
+        try rig.poll()
+        #expect(rig.hooks.contains(Hook(step: .revoked, partitions: [0])))
+    }
+
     @Test("rule 8: lost partitions are reported at once and never committed")
     func loss() throws {
         let rig = try ConsumerRig.reading()

@@ -114,6 +114,28 @@ struct RecreatedTopicTests {
         }
     }
 
+    @Test("transform aborts when its input is deleted, and waits for the new topic")
+    func deletedInput() async throws {
+        try await TestBroker.brisk().withClient { kafka in
+            try await fill(kafka, ["old 0"])
+            let (events, seen) = (kafka.events, Shared<[String]>([]))
+            let creating = Task {
+                _ = await events.first { $0.kind == .transactionAborted }
+                try await fill(kafka, Self.new)
+            }
+            let isDone = { await kafka.committed() == [8] }
+            try await serve(until: isDone) {
+                try await kafka.transform(.text, group: "g", transactionalID: "x") { batch, _ in
+                    let values = try batch.map { try $0.value }
+                    if values == ["old 0"] { try await kafka.admin.deleteTopic("t") }
+                    seen.change { $0 += values }
+                }
+            }
+            try await creating.value
+            #expect(seen.now == ["old 0"] + Self.new)
+        }
+    }
+
     @Test("read")
     func reading() async throws {
         try await TestBroker.brisk().withClient { kafka in
