@@ -86,7 +86,7 @@ let package = Package(
 
         // The server's libraries. Each may also import what lies below those that it names.
         module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
-        module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
+        module("Peers", ["ApusRequesting", "ApusNetworking"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
         module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
@@ -195,7 +195,7 @@ let package = Package(
             [
                 "ApusBrokerHarness", "ApusClient", "ApusJSON", "ApusWireProtocol",
                 "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
-                "ApusLogShapes", "LogCore",
+                "ApusLogShapes", "LogCore", "ApusPeers", "ApusSecurity",
             ]
         ),
         tests(

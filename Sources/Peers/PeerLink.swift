@@ -1,5 +1,6 @@
 package import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRequesting
 package import ApusWireProtocol
 
 /// Why a request to another node has no answer.
@@ -70,9 +71,5 @@ package final class PeerLink: Sendable {
 }
 
 extension ApiVersionsRequest {
-    package static var ofThisNode: ApiVersionsRequest {
-        var request = ApiVersionsRequest()
-        (request.clientSoftwareName, request.clientSoftwareVersion) = ("apus", Release.version)
-        return request
-    }
+    package static var ofThisNode: ApiVersionsRequest { ofThisProgram }
 }

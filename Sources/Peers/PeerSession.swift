@@ -1,13 +1,14 @@
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusRequesting
 internal import ApusSecurity
 internal import ApusWireProtocol
 
 /// The state of a `PeerLink`, on its loop.
 ///
 /// There is one connection. It is opened when there is something to send, and again when it has ended.
-/// Its first request asks which APIs the node has. Then it logs in, where the listener asks for that.
-/// It logs in again before a request that comes near the login's end (KIP-368).
+/// Its `Handshake` asks which APIs the node has, and logs in if the listener asks for that. It logs in
+/// again before a request that comes near the login's end (KIP-368).
 ///
 /// States: *closed*; *connecting*; *asking* for versions; *logging in*; *open*. Requests wait
 /// until it is open.
@@ -35,8 +36,8 @@ final class PeerSession: ConnectionHandler {
     /// Requests that may wait for an answer; one more fails at once.
     private static let limit = 10_000
     private static let connectMilliseconds: Int64 = 2000
-    /// A step of a login may wait for the answers to earlier requests, which have limits of their own.
-    private static let loginMilliseconds: Int64 = 60_000
+    /// A step of a handshake may wait for the answers to earlier requests, which have limits of their own.
+    private static let handshakeMilliseconds: Int64 = 60_000
     /// A probe that comes later than this after the last one starts without knowledge.
     private static let probeMilliseconds: Int64 = 500
     /// Every node that can be a peer knows this version of ApiVersions.
@@ -48,14 +49,10 @@ final class PeerSession: ConnectionHandler {
     private let clientID: String
     private let resetsAtClose: Bool
     private var state = State.closed
-    /// The versions that the node knows.
-    private var known: [APIKey: ClosedRange<Int16>] = [:]
-    /// From then on a request needs a login before it; nil for never.
-    private var loginDue: MonotonicTime?
+    private var handshake: Handshake
     /// Not sent yet, the oldest first.
     private var waiting: [UInt64: Pending] = [:]
-    /// Sent, by correlation id.
-    private var sent: [Int32: (version: Int16, Pending)] = [:]
+    private var sent = InFlightRequests<(version: Int16, Pending)>()
     private var lastNumber: UInt64 = 0
     private var lastCorrelation: Int32 = 0
     private(set) var isRefused = false
@@ -70,31 +67,43 @@ final class PeerSession: ConnectionHandler {
         self.network = network
         self.clientID = clientID
         self.loop = loop
+        handshake = Handshake(credentials: network.credentials, random: network.random)
     }
 
-    var isIdle: Bool { waiting.isEmpty && sent.isEmpty }
+    /// The request for versions does not count, so that a probe leaves the link idle.
+    var isIdle: Bool {
+        if case .asking = state { waiting.isEmpty } else { waiting.isEmpty && sent.isEmpty }
+    }
+
+    private var isLoginDue: Bool { handshake.renewalTime.map { loop.now >= $0 } ?? false }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func call<Request: RequestMessage>(
         _ request: Request, within milliseconds: Int64, in versions: ClosedRange<Int16>?,
         _ answer: @escaping (Result<Request.Response, PeerFailure>) -> Void
     ) {
-        let pending = pending(request, within: milliseconds, in: versions, answer)
+        let pending = pending(request, within: milliseconds, in: versions) { result in
+            answer(result.flatMap(Self.decode))
+        }
         if waiting.count + sent.count >= Self.limit {
             return fail(pending, .disconnected("too many requests wait for \(endpoint)"))
         }
+        if case .open(let connection) = state, !isLoginDue { return send(pending, on: connection) }
         waiting[lastNumber] = pending
         switch state {
         case .closed: connect()
         case .connecting, .asking, .loggingIn: break
-        case .open(let connection): proceed(on: connection)
+        case .open(let connection):
+            continueHandshake(on: connection) { () throws(Handshake.Failure) in
+                try handshake.renew()
+            }
         }
     }
 
     /// Gives a request the next number, and starts its timer.
     private func pending<Request: RequestMessage>(
         _ request: Request, within milliseconds: Int64, in versions: ClosedRange<Int16>?,
-        _ answer: @escaping (Result<Request.Response, PeerFailure>) -> Void
+        _ complete: @escaping (Result<(ByteReader, Int16), PeerFailure>) -> Void
     ) -> Pending {
         lastNumber += 1
         let (number, session) = (lastNumber, LoopBound(self, alreadyOn: loop))
@@ -107,7 +116,7 @@ final class PeerSession: ConnectionHandler {
             frame: { [clientID] version, correlation in
                 request.frame(version: version, correlationID: correlation, clientID: clientID)
             },
-            complete: { result in answer(result.flatMap(Self.decode)) })
+            complete: complete)
     }
 
     private static func decode<Response: ResponseMessage>(
@@ -156,19 +165,11 @@ final class PeerSession: ConnectionHandler {
     private func askForVersions(_ connection: any Connection) {
         // It may have closed before it was known here.
         if connection.isClosed { return end(.disconnected("it closed the connection at once")) }
-        state = .asking(connection)
         isRefused = false
-        lastCorrelation &+= 1
-        let frame = ApiVersionsRequest.ofThisNode.frame(
-            version: Self.versionsVersion, correlationID: lastCorrelation, clientID: clientID)
-        connection.send(frame ?? [])
+        perform(handshake.begin(version: Self.versionsVersion), on: connection)
     }
 
-    /// Sends what waits, after a login if one is due.
-    private func proceed(on connection: any Connection) {
-        if let credentials = network.credentials, let loginDue, loop.now >= loginDue {
-            return logIn(with: credentials, on: connection)
-        }
+    private func sendWaiting(on connection: any Connection) {
         state = .open(connection)
         let requests = waiting.sorted { $0.key < $1.key }.map(\.value)
         waiting = [:]
@@ -176,54 +177,35 @@ final class PeerSession: ConnectionHandler {
     }
 
     private func send(_ request: Pending, on connection: any Connection) {
-        let (ours, theirs) = (request.versions, known[request.apiKey])
-        guard let theirs, ours.overlaps(theirs) else {
-            let found = theirs.map { "\($0)" } ?? "none"
+        let (api, ours) = (request.apiKey, request.versions)
+        guard let version = handshake.versions.highest(of: api, among: ours) else {
+            let found = handshake.versions[api].map { "\($0)" } ?? "none"
             let reason =
-                "\(request.apiKey) in one of the versions \(ours) is needed, \(endpoint) has \(found)"
+                "\(api) in one of the versions \(ours) is needed, \(endpoint) has \(found)"
             return fail(request, .unsupported(reason))
         }
-        let version = min(ours.upperBound, theirs.upperBound)
+        send(request, version: version, on: connection)
+    }
+
+    private func send(_ request: Pending, version: Int16, on connection: any Connection) {
         lastCorrelation &+= 1
         guard let frame = request.frame(version, lastCorrelation) else {
             return fail(request, .unsupported("a request is longer than 2 GiB"))
         }
-        sent[lastCorrelation] = (version, request)
+        sent.append((version, request), correlationID: lastCorrelation)
         connection.send(frame)
     }
 
     func received(frame: Bytes, on connection: any Connection) {
-        guard frame.count >= 4 else { return end(.disconnected("it sent an empty response")) }
-        if case .asking = state { return learnVersions(frame, connection) }
-        guard let (version, request) = sent.removeValue(forKey: frame.load(at: 0, as: Int32.self))
-        else { return end(.disconnected("it sent an unexpected response")) }
+        guard let (version, request) = sent.remove(answeredBy: frame) else {
+            return end(.disconnected("it sent an unexpected response"))
+        }
         loop.cancel(request.timer)
-        var reader = ByteReader(frame)
         do throws(DecodeError) {
-            _ = try ResponseHeader(from: &reader, apiKey: request.apiKey, apiVersion: version)
-            request.complete(.success((reader, version)))
+            let body = try ByteReader(bodyOf: frame, respondingTo: request.apiKey, version: version)
+            request.complete(.success((body, version)))
         } catch {
             request.complete(.failure(.disconnected("a response header is malformed: \(error)")))
-        }
-    }
-
-    private func learnVersions(_ frame: Bytes, _ connection: any Connection) {
-        var reader = ByteReader(frame)
-        do throws(DecodeError) {
-            _ = try ResponseHeader(
-                from: &reader, apiKey: .apiVersions, apiVersion: Self.versionsVersion)
-            let response = try ApiVersionsResponse(from: &reader, version: Self.versionsVersion)
-            guard response.errorCode == 0 else {
-                return end(.disconnected("it refuses ApiVersions with \(response.errorCode)"))
-            }
-            known = [:]
-            for api in response.apiKeys where api.minVersion <= api.maxVersion {
-                known[APIKey(rawValue: api.apiKey)] = api.minVersion...api.maxVersion
-            }
-            loginDue = loop.now
-            proceed(on: connection)
-        } catch {
-            end(.disconnected("its ApiVersions response is malformed: \(error)"))
         }
     }
 
@@ -257,10 +239,10 @@ final class PeerSession: ConnectionHandler {
         }
         state = .closed
         if case .refused = failure { isRefused = true } else { isRefused = false }
-        let unanswered =
-            sent.sorted { $0.key < $1.key }.map(\.value.1)
-            + waiting.sorted { $0.key < $1.key }.map(\.value)
-        (sent, waiting) = ([:], [:])
+        var unanswered: [Pending] = []
+        while let (_, request) = sent.removeOldest() { unanswered.append(request) }
+        unanswered += waiting.sorted { $0.key < $1.key }.map(\.value)
+        waiting = [:]
         for request in unanswered {
             loop.cancel(request.timer)
             request.complete(.failure(failure))
@@ -274,60 +256,56 @@ final class PeerSession: ConnectionHandler {
     }
 }
 
-// MARK: Logging in
+// MARK: The handshake
 
 extension PeerSession {
-    private func logIn(with credentials: ClientCredentials, on connection: any Connection) {
-        state = .loggingIn(connection)
-        var request = SaslHandshakeRequest()
-        request.mechanism = credentials.mechanism
-        exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
-            guard response.errorCode == 0 else {
-                throw LoginRefused(
-                    "it does not support \(credentials.mechanism), only \(response.mechanisms)")
-            }
-            let login = try ClientLogin(credentials, random: network.random)
-            authenticate(login, login.first, on: connection)
-        }
-    }
-
-    private func authenticate(_ login: ClientLogin, _ message: Bytes, on connection: any Connection)
-    {
-        var request = SaslAuthenticateRequest()
-        request.authBytes = message
-        exchange(request, on: connection) { [self] (response) throws(LoginRefused) in
-            guard response.errorCode == 0 else {
-                throw LoginRefused(
-                    "it rejected the credentials in sasl.jaas.config; its log says why")
-            }
-            var login = login
-            switch try login.take(response.authBytes) {
-            case .send(let next): authenticate(login, next, on: connection)
-            case .done:
-                let lifetime = response.sessionLifetimeMs
-                loginDue =
-                    lifetime > 0 ? loop.now.adding(milliseconds: lifetime - lifetime / 4) : nil
-                proceed(on: connection)
+    /// Sends a request of the handshake, and gives it the response. If that fails, the connection ends.
+    private func perform(_ request: Handshake.Request, on connection: any Connection) {
+        let isLogin = !(request.message is ApiVersionsRequest)
+        state = isLogin ? .loggingIn(connection) : .asking(connection)
+        let step = pending(request.message, within: Self.handshakeMilliseconds, in: nil) {
+            [self] result in
+            switch result {
+            // The connection has ended, and this is one of its requests.
+            case .failure where connection.isClosed: break
+            case .failure(let failure): end(failure)
+            case .success(let (body, _)):
+                continueHandshake(on: connection) { () throws(Handshake.Failure) in
+                    try handshake.receive(body, now: loop.now)
+                }
             }
         }
+        send(step, version: request.version, on: connection)
     }
 
-    /// One step of a login. If it fails, the connection ends.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    private func exchange<Request: RequestMessage>(
-        _ request: Request, on connection: any Connection,
-        _ next: @escaping (Request.Response) throws(LoginRefused) -> Void
+    private func continueHandshake(
+        on connection: any Connection, _ step: () throws(Handshake.Failure) -> Handshake.Request?
     ) {
-        let step = pending(
-            request, within: Self.loginMilliseconds, in: 1...Request.versions.upperBound
-        ) { [self] result in
-            guard case .loggingIn(let own) = state, own === connection else { return }
-            do { try next(try result.get()) } catch {
-                let reason = "cannot log in at \(endpoint): \(error)"
-                network.log.write(.error, at: loop.now, reason)
-                end(.disconnected(reason))
-            }
+        do {
+            guard let next = try step() else { return sendWaiting(on: connection) }
+            perform(next, on: connection)
+        } catch {
+            end(.disconnected(report(error)))
         }
-        send(step, on: connection)
+    }
+
+    /// Logs a failed login. Returns why the connection ends.
+    private func report(_ failure: Handshake.Failure) -> String {
+        let problem: String
+        switch failure {
+        case .versionsRefused(let code): return "it refuses ApiVersions with \(code)"
+        case .malformed(.apiVersions, let error):
+            return "its ApiVersions response is malformed: \(error)"
+        case .malformed(let api, let error): problem = "a response to \(api) is malformed: \(error)"
+        case .noLogin: problem = "its listener does not use SASL"
+        case .mechanismRefused(let offered):
+            problem = "it does not support \(network.credentials?.mechanism ?? ""), only \(offered)"
+        case .credentialsRefused:
+            problem = "it rejected the credentials in sasl.jaas.config; its log says why"
+        case .abandoned(let error): problem = error.description
+        }
+        let reason = "cannot log in at \(endpoint): \(problem)"
+        network.log.write(.error, at: loop.now, reason)
+        return reason
     }
 }

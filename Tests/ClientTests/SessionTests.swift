@@ -1,6 +1,8 @@
 import ApusBrokerHarness
 import ApusNetworking
+import ApusPeers
 import ApusPrimitives
+import ApusSecurity
 import ApusWireProtocol
 import Testing
 
@@ -84,6 +86,44 @@ import Testing
         #expect(
             seen.now == [.apiVersions] + login + login + Array(repeating: .heartbeat, count: 20))
         #expect(completed.now == Array(0..<20))
+    }
+
+    @Test("a link between nodes logs in as a client does, and ends at a refusal")
+    func peerLink() async throws {
+        let (broker, clock, real) = (try broker(), FastClock(), World.posix(log: Mute()))
+        let world = World(
+            clock: clock, random: real.random, files: real.files, background: real.background,
+            log: real.log)
+        let group = try EventLoopGroup(count: 1, world: world)
+        defer { group.shutdown(drainMilliseconds: 0) }
+        let network = PeerNetwork(
+            sockets: group, tls: nil,
+            credentials: try ClientCredentials(
+                mechanism: "PLAIN", user: "a", password: Secret("b")),
+            random: real.random, log: RateLimitedLog(Mute()))
+        let link = PeerLink(to: broker.endpoint, network: network, clientID: "test")
+        func call(at milliseconds: Int64) async throws -> String {
+            clock.skipped.change { $0 = milliseconds }
+            try await Timers(loop: group.loops[0], clock: clock).sleep(until: clock.monotonic())
+            return await withCheckedContinuation { done in
+                group.loops[0].execute {
+                    link.call(HeartbeatRequest(), within: 600_000) { result in
+                        guard case .failure(let failure) = result else {
+                            return done.resume(returning: "answered")
+                        }
+                        done.resume(returning: "\(failure)")
+                    }
+                }
+            }
+        }
+        for time: Int64 in [0, 1000, 480_000] { #expect(try await call(at: time) == "answered") }
+        let login = [APIKey.saslHandshake, .saslAuthenticate]
+        #expect(
+            seen.now == [.apiVersions] + login + [.heartbeat, .heartbeat] + login + [.heartbeat])
+        refusals.change { $0 = 1 }
+        #expect(try await call(at: 960_000).contains("rejected the credentials"))
+        #expect(try await call(at: 960_000) == "answered")
+        #expect(seen.now.count { $0 == .apiVersions } == 2)
     }
 
     @Test("a broker accepts the new login, so what it keeps for the connection stays")

@@ -22,7 +22,7 @@ struct ImportTests {
         "Security": ["Primitives", "CTLS"],
         "Requesting": ["WireProtocol", "Security"],
         "Metadata": ["WireProtocol", "RecordFormat"],
-        "Peers": ["WireProtocol", "Networking", "Security"],
+        "Peers": ["Requesting", "Networking"],
         "Settings": ["Metadata", "Networking", "Security"],
         "CoordinatorShards": ["Metadata"],
         "Coordination": ["Balancing", "Metadata", "Peers", "LogEngine"],
