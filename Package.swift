@@ -74,6 +74,7 @@ let package = Package(
         module("Balancing", ["ApusPrimitives"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("Security", ["ApusPrimitives", "CApusTLS"]),
+        module("Requesting", ["ApusWireProtocol", "ApusSecurity", "ApusPrimitives"]),
         module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
         .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
         module(
@@ -85,7 +86,7 @@ let package = Package(
 
         // The server's libraries. Each may also import what lies below those that it names.
         module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
-        module("Peers", ["ApusWireProtocol", "ApusNetworking", "ApusSecurity"]),
+        module("Peers", ["ApusRequesting", "ApusNetworking"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
         module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
@@ -106,7 +107,7 @@ let package = Package(
             "Client",
             [
                 "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusCodecs", "ApusPrimitives", "ApusHealth",
+                "ApusCodecs", "ApusPrimitives", "ApusHealth", "ApusRequesting",
             ]),
 
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
@@ -194,6 +195,7 @@ let package = Package(
             [
                 "ApusBrokerHarness", "ApusClient", "ApusJSON", "ApusWireProtocol",
                 "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
+                "ApusLogShapes", "LogCore", "ApusPeers", "ApusSecurity",
             ]
         ),
         tests(

@@ -121,6 +121,7 @@ struct ConsumerMachine: Sendable {
         }
         fetcher.apply(catalog, isFresh: true, now: now)
         topics = subscription?.topics(in: catalog)
+        fetcher.history.keep(((topics ?? []) + fetcher.partitions.map(\.topic)).exactSet)
         for name in topics ?? [] {
             if let refusal = catalog.refusal(of: name), refusal.isPermanentForTopic {
                 throw refusal
@@ -176,14 +177,17 @@ struct ConsumerMachine: Sendable {
 
     private mutating func advanceMetadata(_ wake: inout WakeUpTime) {
         if fetcher.needsMetadata { (catalog.isStale, fetcher.needsMetadata) = (true, false) }
-        guard catalog.isDue(interval: max(settings.metadataInterval.milliseconds, 50), &wake) else {
-            return
+        let watched = group?.membership.watchedTopics ?? []
+        var interval = settings.metadataInterval.milliseconds
+        // Only metadata tells the leader of a classic group that a topic has been created.
+        if watched.contains(where: catalog.awaits) {
+            interval = min(interval, settings.retryDelays.upperBound)
         }
+        guard catalog.isDue(interval: max(interval, 50), &wake) else { return }
         var names: [String]?
         if case .pattern? = subscription?.kind {
             names = nil
         } else {
-            let watched = group?.membership.watchedTopics ?? []
             names =
                 ((topics ?? []) + watched + fetcher.partitions.map(\.topic)).exactSet.sortedTexts
         }
