@@ -115,12 +115,13 @@ private struct ClusterHealth {
         directories = reports.flatMap(\.directories)
         for report in reports { facts.addDirectories(report.response, of: report.broker) }
         facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
-        if facts.unreachable.isEmpty {
+        let clocks = facts.unreachable.isEmpty ? try await session.admin.clocks() : []
+        facts.clocks = clocks.map { ($0.broker, $0.milliseconds) }
+        // Without a controller the metadata may name leaders that have been replaced.
+        if facts.unreachable.isEmpty, facts.hasController {
             facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
             facts.groupTroubles = await session.admin.groupTroubles()
         }
-        let clocks = facts.unreachable.isEmpty ? try await session.admin.clocks() : []
-        facts.clocks = clocks.map { ($0.broker, $0.milliseconds) }
         facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
         for topic in metadata.topics {
             for partition in topic.partitions {

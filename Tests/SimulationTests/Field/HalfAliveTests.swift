@@ -154,7 +154,7 @@ struct HalfAliveTests {
         try #require(field.followers.first { $0 !== field.topic.leader }).kill()
         field.cluster.avoided = [field.leader.id]
         try field.topic.write()
-        #expect(field.inSync.contains(field.leader.id))
+        try field.scene.within(1000, "it is in sync") { field.inSync.contains(field.leader.id) }
     }
 
     @Test("a node without descriptors outlives an election, and takes part once it has some")

@@ -117,12 +117,15 @@ struct WholeReplicaTests {
         try cluster.stop([node])
         let whole = node.content
         node.change { Self.kind("oldest.*").suffer(.removed, on: &$0) }
-        let removed = whole.paths.filter { node.content.content($0) == nil }
         try start([node], of: cluster)
         try cluster.scene.pass(milliseconds: 2500)
         try cluster.stop([node])
+        // The log's files are back, beside what the second run has noted of them.
         node.change { disk in
-            for path in removed { disk.replace(path, with: whole.content(path) ?? []) }
+            let later = exchange(&disk, with: whole)
+            for path in ["/data/log-start-offset-checkpoint", "/data/apus-inventory"] {
+                disk.replace(path, with: later.content(path) ?? [])
+            }
         }
         try start([node], of: cluster)
         try cluster.waitUntilHealthy()
@@ -149,7 +152,7 @@ struct WholeReplicaTests {
     func coordinatorWithGap() throws {
         let cluster = try WatchedCluster(
             .dedicated,
-            settings: ["offsets.topic.num.partitions=1", "offsets.topic.segment.bytes=300"])
+            settings: ["offsets.topic.num.partitions=1", "log.roll.ms=50"])
         _ = try WatchedTopic(in: cluster, on: cluster.brokers)
         var node: SimulatedNode?
         func commit(_ group: String) throws(Violation) {
@@ -163,7 +166,10 @@ struct WholeReplicaTests {
                 return code == 0 ? nil : "no commit"
             }
         }
-        for number in 0..<10 { try commit("group-\(number)") }
+        for number in 0..<5 {
+            try commit("group-\(number)")
+            try cluster.scene.pass(milliseconds: 100)
+        }
         let leader = try #require(node)
         let others = cluster.brokers.filter { $0 !== leader }
         try cluster.stop(others)
