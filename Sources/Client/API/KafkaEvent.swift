@@ -69,6 +69,8 @@ final class EventHub: Sendable {
         for stream in streams.values { stream.yield(event) }
     }
 
+    func post(_ event: KafkaEvent) { post(event.kind, event.level, event.message) }
+
     func subscribe() -> AsyncStream<KafkaEvent> {
         let (stream, source) = AsyncStream<KafkaEvent>.makeStream(
             bufferingPolicy: .bufferingNewest(1024))

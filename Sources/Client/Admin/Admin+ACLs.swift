@@ -71,6 +71,7 @@ extension Admin {
             }
             return request
         } _: { response in
+            try Self.expect(rules.count, in: response.results, about: "ACLs")
             for result in response.results {
                 try ClientError.check(result.errorCode, "ACLs", reason: result.errorMessage)
             }
@@ -84,7 +85,8 @@ extension Admin {
             request.filters = filters.map { .init($0) }
             return request
         } _: { response in
-            try response.filterResults.flatMap { result in
+            try Self.expect(filters.count, in: response.filterResults, about: "ACLs")
+            return try response.filterResults.flatMap { result in
                 try ClientError.check(result.errorCode, "ACLs", reason: result.errorMessage)
                 return try result.matchingAcls.map {
                     try ClientError.check($0.errorCode, "ACLs", reason: $0.errorMessage)

@@ -20,6 +20,9 @@ extension Admin {
             request.groups = [asked]
             let response = try await connection.call(
                 request, atMost: Self.lastVersionByName, by: deadline)
+            if try connection.version(of: OffsetFetchRequest.self) >= 8 {
+                try Self.expect(1, in: response.groups, about: "group \"\(group)\"")
+            }
             return try CommittedOffset.read(response, of: group)
         }
     }
@@ -54,6 +57,9 @@ extension Admin {
         return try await askCoordinator(of: group) { [request] connection, deadline in
             let response = try await connection.call(
                 request, atMost: Self.lastVersionByName, by: deadline)
+            try Self.expect(
+                offsets.count, in: response.topics.flatMap(\.partitions),
+                about: "group \"\(group)\"")
             return try Self.failures(
                 response.topics.flatMap { topic in
                     topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
@@ -109,10 +115,14 @@ extension CommittedOffset {
         _ response: OffsetFetchResponse, of group: String
     ) throws -> [TopicPartition: CommittedOffset] {
         var offsets: [TopicPartition: CommittedOffset] = [:]
-        func add(_ topic: String, _ index: Int32, _ offset: Int64, _ metadata: String?) {
+        func add(
+            _ topic: String, _ index: Int32, _ offset: Int64, _ metadata: String?, _ code: Int16
+        ) throws {
+            let partition = TopicPartition(topic: topic, partition: PartitionIndex(index))
+            if code == ErrorCode.unknownTopicOrPartition.rawValue { return }
+            try ClientError.check(code, "offset of partition \(partition)")
             // Below zero: nothing is stored.
             if offset < 0 { return }
-            let partition = TopicPartition(topic: topic, partition: PartitionIndex(index))
             offsets[partition] = CommittedOffset(
                 offset: Offset(offset), metadata: metadata ?? "")
         }
@@ -123,13 +133,17 @@ extension CommittedOffset {
         if let error = ClientError(group: group, code) { throw error }
         for topic in answered?.topics ?? [] {
             for part in topic.partitions {
-                add(topic.name, part.partitionIndex, part.committedOffset, part.metadata)
+                try add(
+                    topic.name, part.partitionIndex, part.committedOffset, part.metadata,
+                    part.errorCode)
             }
         }
         // Up to version 7.
         for topic in response.topics {
             for part in topic.partitions {
-                add(topic.name, part.partitionIndex, part.committedOffset, part.metadata)
+                try add(
+                    topic.name, part.partitionIndex, part.committedOffset, part.metadata,
+                    part.errorCode)
             }
         }
         return offsets

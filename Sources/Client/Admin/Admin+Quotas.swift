@@ -52,6 +52,7 @@ extension Admin {
         try await change { [request] _ in
             request
         } _: { response in
+            try Self.expect(1, in: response.entries, about: "quotas")
             for entry in response.entries {
                 try ClientError.check(entry.errorCode, "quotas", reason: entry.errorMessage)
             }

@@ -45,6 +45,8 @@ extension Admin {
                 {
                     throw error
                 }
+                try Self.expect(
+                    partitions.count, in: response.responses.flatMap(\.partitions), about: subject)
                 return Self.failures(
                     response.responses.flatMap { topic in
                         topic.partitions.map {
@@ -101,7 +103,10 @@ extension Admin {
         var eligible: [PartitionIndex: [BrokerID]] = [:]
         do {
             while true {
-                let response = try await ask(request) { $0 }
+                let response = try await ask(request) { response in
+                    try Self.check(topic, response.topics.first.map { ($0.errorCode, nil) })
+                    return response
+                }
                 for partition in response.topics.flatMap(\.partitions) {
                     eligible[PartitionIndex(partition.partitionIndex)] =
                         partition.eligibleLeaderReplicas?.map { BrokerID($0) }
@@ -141,6 +146,8 @@ extension Admin {
                 return request
             } _: { response in
                 if let error = ClientError(response.errorCode, "the election") { throw error }
+                let results = response.replicaElectionResults.flatMap(\.partitionResult)
+                try Self.expect(partitions.count, in: results, about: "the election")
                 return Self.failures(
                     response.replicaElectionResults.flatMap { topic in
                         topic.partitionResult.map {

@@ -59,6 +59,9 @@ extension Admin {
         return try await askShareCoordinator(of: group, request) { response in
             try ClientError.check(
                 response.errorCode, "group \"\(group)\"", reason: response.errorMessage)
+            try Self.expect(
+                offsets.count, in: response.responses.flatMap(\.partitions),
+                about: "group \"\(group)\"")
             return try Self.failures(
                 response.responses.flatMap { topic in
                     topic.partitions.map { (topic.topicName, $0.partitionIndex, $0.errorCode) }
@@ -79,6 +82,7 @@ extension Admin {
                     ClientError(topic: topic, $0.errorCode, reason: $0.errorMessage)
                 }
             for case let error? in errors { throw error }
+            try Self.expect(1, in: response.responses, about: "topic \"\(topic)\"")
         }
     }
 

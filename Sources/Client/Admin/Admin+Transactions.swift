@@ -200,14 +200,13 @@ extension Admin {
         marker.topics = [topic]
         var request = WriteTxnMarkersRequest()
         request.markers = [marker]
-        let response = try await cluster.callLeader(
-            of: transaction.partition, request, atMost: 1)
-        let part = response.markers.first?.topics.first?.partitions.first
-        if let error = ClientError(
-            part?.errorCode ?? ErrorCode.unknownServerError.rawValue,
-            "partition \(transaction.partition)")
-        {
-            throw error
+        try await cluster.retrying(by: deadline) { [request] in
+            let response = try await cluster.callLeader(
+                of: transaction.partition, request, atMost: 1)
+            let parts = response.markers.flatMap(\.topics).flatMap(\.partitions)
+            let subject = "partition \(transaction.partition)"
+            try Self.expect(1, in: parts, about: subject)
+            try ClientError.check(parts[0].errorCode, subject)
         }
     }
 }

@@ -60,6 +60,7 @@ extension Admin {
         try await change { _ in
             request
         } _: { response in
+            try Self.expect(1, in: response.results, about: "users")
             for result in response.results {
                 try ClientError.check(
                     result.errorCode, "user \"\(result.user)\"", reason: result.errorMessage)

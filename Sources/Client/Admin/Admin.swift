@@ -102,6 +102,13 @@ extension Admin {
     }
 }
 
+extension Admin {
+    /// Throws if a response has fewer results than its request had parts.
+    static func expect(_ count: Int, in results: some Collection, about subject: String) throws {
+        if results.count < count { throw ClientError.omitted(subject) }
+    }
+}
+
 extension Sequence {
     /// Groups of elements by their topic, topics and elements in order of appearance.
     func byTopic(_ topic: (Element) -> String) -> [(name: String, elements: [Element])] {

@@ -73,12 +73,22 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
         var errorCode: ErrorCode? { ErrorCode(rawValue: code) }
     }
 
-    /// Whether the same request may succeed a moment later.
+    /// What to do about this error of a request.
+    ///
+    /// - Parameter api: nil for administration. It matters only if the response has an error code.
+    func reaction(to api: APIKey?) -> Reaction {
+        if case .refused(let refusal) = self {
+            return ErrorTable.reaction(to: refusal.code, from: api)
+        }
+        return isRetriable ? .retry : .fail
+    }
+
+    /// Whether the same request may succeed a moment later, whatever its API.
     var isRetriable: Bool {
         switch self {
         case .connectionLost, .timedOut, .noTimeLeft, .unreachable, .unlisted: true
         case .noServer(_, let wasReached): wasReached
-        case .refused(let refusal): refusal.errorCode?.isRetriable ?? false
+        case .refused(let refusal): ErrorTable.reaction(to: refusal.code, from: nil).retries
         case .loginFailed(_, _, let mayPass): mayPass
         case .unsupported, .malformed, .missing, .invalid, .wrongCluster, .closed: false
         }
@@ -100,6 +110,8 @@ package enum ClientError: Error, Sendable, CustomStringConvertible {
     }
 
     var isFailedLogin: Bool { if case .loginFailed = self { true } else { false } }
+
+    var isTimeout: Bool { if case .timedOut = self { true } else { false } }
 
     /// Whether a topic could not be made because there is one of that name.
     package var isExistingTopic: Bool { isRefusal(.topicAlreadyExists) }
@@ -188,6 +200,11 @@ extension ClientError {
         } else {
             self.init(code, "\(Subject.group(group))", reason: reason)
         }
+    }
+
+    /// A response leaves out something that the request named.
+    static func omitted(_ subject: String) -> ClientError {
+        .refused(.networkException, subject, reason: "missing from the response")
     }
 
     static func refused(_ code: ErrorCode, _ subject: String, reason: String? = nil) -> Self {

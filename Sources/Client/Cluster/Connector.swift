@@ -86,8 +86,14 @@ struct Connector: Sendable {
                     isLogin: true)
                 next = try handshake.receive(body, now: world.clock.monotonic())
             }
+        } catch Handshake.Failure.noLogin where handshake.versions.isEmpty {
+            // The lack of all APIs is reported below.
         } catch let failure as Handshake.Failure {
             throw error(for: failure, at: channel.address)
+        }
+        // Otherwise every request over this connection would fail as unsupported.
+        if handshake.versions.isEmpty {
+            throw ClientError.omitted("the APIs of \(channel.address)")
         }
     }
 
@@ -130,4 +136,8 @@ extension BrokerConnection {
             reason: "this client has no credentials; set security.protocol to SASL_SSL or "
                 + "SASL_PLAINTEXT, and sasl.mechanism to \(offered.joined(separator: " or "))")
     }
+}
+
+extension SupportedVersions {
+    fileprivate var isEmpty: Bool { APIKey.allCases.allSatisfy { self[$0] == nil } }
 }

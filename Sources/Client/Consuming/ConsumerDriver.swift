@@ -7,6 +7,7 @@ internal import Synchronization
 final class ConsumerDriver: Sendable {
     struct State {
         var machine: ConsumerMachine
+        var stalls: StallReporter
         /// Finished when the loop has reason to ask again.
         var news: Promise<Void>?
         /// The machine's `milestones` when the loop last looked.
@@ -30,7 +31,7 @@ final class ConsumerDriver: Sendable {
 
     init(_ machine: ConsumerMachine, hooks: ConsumerHooks, _ cluster: Cluster) {
         (self.cluster, self.hooks, settings) = (cluster, hooks, machine.settings)
-        state = Mutex(State(machine: machine))
+        state = Mutex(State(machine: machine, stalls: StallReporter(machine.stallSubject)))
         requests = ConsumerRequests(cluster)
         tasks = TaskSet(on: cluster.executor)
     }
@@ -63,7 +64,13 @@ final class ConsumerDriver: Sendable {
     // MARK: Stepping
 
     private func handle(_ event: ConsumerEvent) {
-        step { state, now in state.machine.handle(event, now: now) }
+        var report: KafkaEvent?
+        step { state, now in
+            state.machine.handle(event, now: now)
+            guard state.machine.isRunning else { return }
+            report = state.stalls.event(for: state.machine.stalls, now: now)
+        }
+        if let report { cluster.events.post(report) }
     }
 
     /// Changes the machine, lets it advance, and carries out its effects.

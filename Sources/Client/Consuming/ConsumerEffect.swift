@@ -53,6 +53,11 @@ struct BrokerCall: Sendable {
     var patience: Int64 = 0
 }
 
+extension BrokerCall.Outcome {
+    /// nil without a response.
+    var api: APIKey? { (try? get()).map { type(of: $0).apiKey } }
+}
+
 /// Why the loop cannot go on, or why a commit failed.
 enum ConsumerFailure: Error, Sendable {
     case outOfRange(TopicPartition, Offset)
@@ -69,18 +74,14 @@ extension RetryPauses {
     /// Records a failure. Returns false if it is permanent, or if failures have gone on for longer
     /// than `outageTimeout`.
     mutating func tolerates(
-        _ error: ClientError, at now: MonotonicTime, _ settings: ConsumerSettings
+        _ error: ClientError, from api: APIKey?, at now: MonotonicTime, _ settings: ConsumerSettings
     ) -> Bool {
-        failed(at: now, settings.retryDelays)
-        return error.isRetriable && !hasLasted(settings.outageLimit, at: now)
+        failed(at: now, settings.retryDelays, because: error)
+        return error.reaction(to: api).retries && !hasLasted(settings.outageLimit, at: now)
     }
 }
 
 extension ClientError {
-    /// A response leaves out something that the request named.
-    static func omitted(_ subject: String) -> ClientError {
-        .refused(.networkException, subject, reason: "missing from the response")
-    }
 
     /// Offsets belong to a topic that no longer exists.
     static func topicGone(_ subject: String) -> ClientError {

@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusWireProtocol
 
 /// The topics of the last metadata response, and when the next one is due. Performs no I/O.
 struct TopicCatalog: Sendable {
@@ -17,10 +18,11 @@ struct TopicCatalog: Sendable {
     private var refusals: [ExactString: ClientError] = [:]
     private var answered: Query?
     private var inFlight: Query?
-    private var backoff = RetryPauses()
+    private(set) var backoff = RetryPauses()
     /// Set by whoever has found the metadata to be out of date.
     var isStale = true
 
+    var answeredAt: MonotonicTime? { answered?.sentAt }
     var hasAllTopics: Bool { answered.map { $0.topics == nil } ?? false }
 
     /// Whether the last response says if the topic exists.
@@ -78,7 +80,7 @@ struct TopicCatalog: Sendable {
             (refusals, answered, backoff) = (metadata.refusals, query, RetryPauses())
         case .failure(let error):
             isStale = true
-            if !backoff.tolerates(error, at: now, settings) { throw error }
+            if !backoff.tolerates(error, from: .metadata, at: now, settings) { throw error }
         }
     }
 }

@@ -155,6 +155,7 @@ struct ClassicMembership: Membership {
     private mutating func joined(
         _ response: JoinGroupResponse, now: MonotonicTime
     ) throws(ClientError) {
+        if response.memberId.isEmpty { throw .omitted("group \"\(group)\"") }
         (memberID, joinedGeneration) = (response.memberId, response.generationId)
         (protocolName, counts, watchedTopics) = (response.protocolName, [:], [])
         guard response.leader.exact == memberID.exact else {
@@ -178,13 +179,14 @@ struct ClassicMembership: Membership {
         _ code: Int16, into effects: inout [MemberEffect]
     ) throws(ClientError) -> Bool {
         guard let error = ClientError(code, "group \"\(group)\"") else { return true }
-        switch ErrorCode(rawValue: code) {
-        case .rebalanceInProgress: needsRejoin = true
-        case .unknownMemberId, .illegalGeneration, .memberIdRequired:
+        // The rows of JoinGroup and SyncGroup are the same.
+        guard error.reaction(to: .heartbeat) == .rejoin else { throw error }
+        if error.isRefusal(.rebalanceInProgress) {
+            needsRejoin = true
+        } else {
             if code != ErrorCode.illegalGeneration.rawValue { memberID = "" }
             reset()
             effects.append(.lost)
-        default: throw error
         }
         return false
     }

@@ -59,12 +59,13 @@ extension GroupLink {
             fetcher.noteCommitted(commits.end(nil, into: &effects))
             return []
         }
-        reconsiderCoordinator(after: error)
+        reconsiderCoordinator(after: error, from: .offsetCommit)
         var wanted: [MemberEffect] = []
         if error.isUnknownTopic { wanted.append(.needsMetadata) }
-        // A deleted topic would hold up all later commits.
-        var isRetried = error.isRetriable && !error.isUnknownTopic
-        let code = Self.membershipErrors.first(where: error.isRefusal)
+        let reaction = error.reaction(to: .offsetCommit)
+        var isRetried = reaction.retries
+        var code: ErrorCode?
+        if reaction == .rejoin, case .refused(let refusal) = error { code = refusal.errorCode }
         if let code {
             // The member still owns the partitions, and is about to learn their new generation.
             let isOvertaken =
@@ -76,17 +77,13 @@ extension GroupLink {
             isRetried = isOvertaken && !isHopeless || code == .staleMemberEpoch
         }
         if isRetried, now < commit.deadline {
-            commits.backoff.failed(at: now, settings.retryDelays)
+            commits.backoff.failed(
+                at: now, settings.retryDelays, because: code == nil ? error : nil)
         } else {
             commits.end(code == nil ? .other(error) : .rebalanced(error), into: &effects)
         }
         return wanted
     }
-
-    private static let membershipErrors: [ErrorCode] = [
-        .illegalGeneration, .unknownMemberId, .rebalanceInProgress, .staleMemberEpoch,
-        .fencedMemberEpoch,
-    ]
 
     // MARK: OffsetFetch
 
@@ -138,7 +135,7 @@ extension GroupLink {
             }
             if let error = ClientError(code, "offset of partition \(partition)") {
                 if error.isUnknownTopic { fetcher.needsMetadata = true }
-                if failure?.isRetriable != false { failure = error }
+                if failure?.reaction(to: .offsetFetch) != .fail { failure = error }
             } else {
                 fetcher.begin(place, committed: position.offset < .zero ? nil : position)
             }
@@ -147,8 +144,8 @@ extension GroupLink {
             offsetsBackoff = RetryPauses()
             return
         }
-        reconsiderCoordinator(after: failure)
-        if !offsetsBackoff.tolerates(failure, at: now, settings) {
+        reconsiderCoordinator(after: failure, from: .offsetFetch)
+        if !offsetsBackoff.tolerates(failure, from: .offsetFetch, at: now, settings) {
             throw failure
         }
     }

@@ -13,12 +13,17 @@ struct GroupLink: Sendable {
         var isInFlight = false
     }
 
+    /// An ordinary rebalance can take a few. After that they are paced like other retries.
+    private static let promptRejoins = 4
+
     let id: String
     let settings: ConsumerSettings
     var membership: any Membership
     private(set) var coordinator: BrokerID?
     private var isFinding = false
-    private var backoff = RetryPauses()
+    private(set) var backoff = RetryPauses()
+    /// The times in a row that the coordinator has told this member to join again.
+    private(set) var rejoins = RetryPauses()
     /// The membership's request in flight. The coordinator may hold a long one for minutes.
     private var call: (serial: Int, isLong: Bool)?
     private var serial = 0
@@ -92,6 +97,7 @@ struct GroupLink: Sendable {
         context.canSend =
             coordinator != nil && call == nil && isRested
             && (burst.count < 8 || wake.isDue(burst.end))
+            && (rejoins.failures <= Self.promptRejoins || wake.isDue(rejoins.retryAt))
         var wanted: [MemberEffect] = []
         membership.advance(context, &wake, into: &wanted)
         for case .send(let request, let patience) in wanted {
@@ -140,7 +146,7 @@ struct GroupLink: Sendable {
         switch result {
         case .success(let broker): coordinator = broker
         case .failure(let error):
-            if backoff.tolerates(error, at: now, settings) { return }
+            if backoff.tolerates(error, from: .findCoordinator, at: now, settings) { return }
             leaving = nil
             throw error
         }
@@ -154,18 +160,36 @@ struct GroupLink: Sendable {
         call = nil
         var wanted: [MemberEffect] = []
         do throws(ClientError) {
-            try membership.received(try outcome.get(), context, now: now, into: &wanted)
-            (backoff, lastResponse, mayFallBack) = (RetryPauses(), now, false)
+            let response = try outcome.get()
+            try membership.received(response, context, now: now, into: &wanted)
+            (lastResponse, mayFallBack) = (now, false)
+            // A join is complete only after its sync, which may be what keeps failing.
+            if !(response is JoinGroupResponse) { backoff = RetryPauses() }
+            countRejoin(response, now: now)
         } catch {
             membership.requestFailed()
             if mayFallBack, error.rejectsHeartbeatProtocol {
                 (membership, mayFallBack) = (ClassicMembership(group: id, settings), false)
                 return []
             }
-            reconsiderCoordinator(after: error)
-            if !backoff.tolerates(error, at: now, settings) { throw error }
+            reconsiderCoordinator(after: error, from: outcome.api)
+            if !backoff.tolerates(error, from: outcome.api, at: now, settings) { throw error }
         }
         return wanted
+    }
+
+    /// - Parameter response: one whose error, if it has any, the membership has dealt with.
+    private mutating func countRejoin(_ response: any ResponseMessage, now: MonotonicTime) {
+        var refusal: ClientError?
+        response.forEachErrorCode(version: type(of: response).versions.upperBound) {
+            refusal = refusal ?? ClientError($0, "group \"\(id)\"")
+        }
+        if let refusal {
+            let isUnusual = rejoins.failures >= Self.promptRejoins
+            rejoins.failed(at: now, settings.retryDelays, because: isUnusual ? refusal : nil)
+        } else if !(response is JoinGroupResponse) {
+            rejoins = RetryPauses()
+        }
     }
 
     mutating func left(_ outcome: BrokerCall.Outcome, now: MonotonicTime) {
@@ -180,21 +204,17 @@ struct GroupLink: Sendable {
         case .success: break
         case .failure(let error): failure = error
         }
-        guard let failure, failure.isRetriable else {
+        guard let failure, failure.reaction(to: outcome.api).retries else {
             leaving = nil
             return
         }
         leaving?.isInFlight = false
-        reconsiderCoordinator(after: failure)
+        reconsiderCoordinator(after: failure, from: outcome.api)
         backoff.failed(at: now, settings.retryDelays)
     }
 
-    mutating func reconsiderCoordinator(after error: ClientError) {
-        if error.isUnreachable || error.isRefusal(.notCoordinator)
-            || error.isRefusal(.coordinatorNotAvailable)
-        {
-            coordinator = nil
-        }
+    mutating func reconsiderCoordinator(after error: ClientError, from api: APIKey?) {
+        if error.isUnreachable || error.reaction(to: api) == .findCoordinator { coordinator = nil }
     }
 }
 

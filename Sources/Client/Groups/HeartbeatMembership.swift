@@ -128,12 +128,14 @@ struct HeartbeatMembership: Membership {
                 unreleased = error
                 return
             }
-            guard
-                error.isRefusal(.unknownMemberId) || error.isRefusal(.fencedMemberEpoch)
-                    || error.isRefusal(.groupIdNotFound) && epoch > 0
-            else { throw error }
+            guard error.restartsMember(of: .consumerGroupHeartbeat, epoch: epoch) else {
+                throw error
+            }
             reset()
             return effects.append(.lost)
+        }
+        if response.memberEpoch <= 0, response.heartbeatIntervalMs <= 0 {
+            throw .omitted("group \"\(group)\"")
         }
         if let id = response.memberId, !id.isEmpty { memberID = id }
         epoch = max(response.memberEpoch, 0)

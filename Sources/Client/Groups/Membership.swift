@@ -59,3 +59,11 @@ enum MemberEffect {
     case lost
     case needsMetadata
 }
+
+extension ClientError {
+    /// Whether a member that gets this in response to a heartbeat has to join again. To one that is
+    /// joining, GROUP_ID_NOT_FOUND means that the group is of another type.
+    func restartsMember(of api: APIKey, epoch: Int32) -> Bool {
+        reaction(to: api) == .rejoin && (epoch > 0 || !isRefusal(.groupIdNotFound))
+    }
+}

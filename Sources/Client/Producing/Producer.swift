@@ -11,6 +11,7 @@ final class Producer: KafkaPart {
     struct State: ~Copyable {
         var machine: ProducerMachine
         var promises: [ProducerMachine.WaitID: Promise<Delivery?>] = [:]
+        var stalls = StallReporter("the producer")
         var scratch = ScratchSpace()
         /// Whether the task that carries out effects has been told that there are some.
         var isSignalled = false
@@ -88,7 +89,13 @@ final class Producer: KafkaPart {
     }
 
     func step(_ event: ProducerMachine.Event) {
-        withState { $0.machine.step(event, now: clock.monotonic()) }
+        let report = withState { state in
+            let now = clock.monotonic()
+            state.machine.step(event, now: now)
+            let stalls = state.machine.stalls(includesIdle: state.stalls.isStalled)
+            return state.stalls.event(for: stalls, now: now)
+        }
+        if let report { cluster.events.post(report) }
     }
 
     /// Cancellation goes through the machine, which alone knows whether it has taken the record.

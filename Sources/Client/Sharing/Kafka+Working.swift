@@ -38,7 +38,7 @@ extension Kafka {
     ) async throws {
         let codecs = Codecs(topic.key, topic.value)
         let consumer = try join(shareGroup, [topic.name], concurrency: concurrency, settings) {
-            [events = cluster.events] in events.post($0.kind, $0.level, $0.message)
+            [events = cluster.events] in events.post($0)
         }
         try await work(consumer) { try await handler(ConsumerRecord(raw: $0, codecs: codecs)) }
     }

@@ -21,6 +21,17 @@ extension ShareMachine {
         } catch {
             fail(error)
         }
+        if case .timer = event { return }
+        if phase == .running, let event = stallReporter.event(for: stalls, now: now) {
+            events.append(event)
+        }
+    }
+
+    private var stalls: [Stall] {
+        let bySession = sessions.sorted { $0.key < $1.key }.map(\.value.backoff)
+        let byPartition = troubles.sorted { $0.key < $1.key }.map(\.value)
+        return group.stalls + catalog.stalls(of: topics)
+            + (bySession + byPartition + [lookups]).compactMap { $0?.stall }
     }
 
     // MARK: Partitions
@@ -116,9 +127,12 @@ extension ShareMachine {
         held.loseLocks(at: broker)
         sessions[broker]?.restart()
         if flight.isLast { return }
-        if error.isUnreachable { catalog.isStale = true }
+        if error.isUnreachable || error.meansOtherLeader { catalog.isStale = true }
         let settings = settings
-        if sessions[broker]?.backoff.tolerates(error, at: now, settings) == false { throw error }
+        let api: APIKey = flight.fetched.isEmpty ? .shareAcknowledge : .shareFetch
+        if sessions[broker]?.backoff.tolerates(error, from: api, at: now, settings) == false {
+            throw error
+        }
     }
 
     /// - Parameter lock: what a renewal has obtained.
@@ -140,7 +154,7 @@ extension ShareMachine {
                 let message = "locks were not renewed: \(error)"
                 events.append(
                     KafkaEvent(kind: .acknowledgementFailed, level: .warning, message: message))
-            } else if error.isRetriable, !error.meansOtherLeader {
+            } else if error.reaction(to: .shareAcknowledge).retries, !error.meansOtherLeader {
                 retries += some
             } else {
                 report(some, because: "\(error)")
@@ -181,10 +195,9 @@ extension ShareMachine {
         _ error: ClientError, of partition: SharedPartition, at broker: BrokerID, now: MonotonicTime
     ) -> Bool {
         if error.meansOtherLeader { loseLocks(of: partition, at: broker, error) }
-        // Kafka reports a share partition that it could not load as an unknown error.
-        let isPassing = error.isRetriable || error.isRefusal(.unknownServerError)
-        troubles[partition, default: RetryPauses()].failed(at: now, settings.retryDelays)
-        return isPassing && troubles[partition]?.hasLasted(settings.outageLimit, at: now) == false
+        let settings = settings
+        return troubles[partition, default: RetryPauses()]
+            .tolerates(error, from: .shareFetch, at: now, settings)
     }
 
     private mutating func acquire(
@@ -255,10 +268,5 @@ private struct LeaderReply {
 
 extension ClientError {
     /// Whether the broker no longer has the partition's locks.
-    fileprivate var meansOtherLeader: Bool {
-        [
-            .notLeaderOrFollower, .fencedLeaderEpoch, .unknownTopicOrPartition, .unknownTopicId,
-            .kafkaStorageError,
-        ].contains(where: isRefusal)
-    }
+    fileprivate var meansOtherLeader: Bool { reaction(to: .shareFetch) == .dropLocks }
 }

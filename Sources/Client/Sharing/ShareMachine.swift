@@ -42,12 +42,14 @@ struct ShareMachine: Sendable {
     var lookups: RetryPauses?
     /// The partitions whose last fetch failed.
     var troubles: [SharedPartition: RetryPauses] = [:]
+    var stallReporter: StallReporter
 
     init(
         group: String, memberID: String, topics: [String], concurrency: Int, limit: Int = .max,
         _ settings: ConsumerSettings
     ) {
         (self.settings, self.topics) = (settings, topics)
+        stallReporter = StallReporter("the member of share group \"\(group)\"")
         let membership = ShareMembership(
             group: group, memberID: memberID, topics: topics, rack: settings.rack)
         self.group = GroupLink(group, membership, settings)
@@ -116,7 +118,9 @@ struct ShareMachine: Sendable {
     private mutating func advanceMetadata(_ wake: inout WakeUpTime) {
         if var pauses = lookups, wake.isDue(pauses.retryAt) {
             let error = ClientError.refused(.leaderNotAvailable, "share group \"\(group.id)\"")
-            if !pauses.tolerates(error, at: wake.now, settings) { return fail(error) }
+            guard pauses.tolerates(error, from: .metadata, at: wake.now, settings) else {
+                return fail(error)
+            }
             wake.isDue(pauses.retryAt)
             (lookups, catalog.isStale) = (pauses, true)
         }

@@ -63,15 +63,12 @@ struct ShareMembership: Membership {
         into effects: inout [MemberEffect]
     ) throws(ClientError) {
         guard let response = response as? ShareGroupHeartbeatResponse else { return }
-        switch ErrorCode(rawValue: response.errorCode) {
-        case .unknownMemberId, .fencedMemberEpoch: return reset()
-        case .groupIdNotFound where epoch > 0: return reset()
-        default: break
-        }
         let subject = "share group \"\(group)\""
         if let error = ClientError(response.errorCode, subject, reason: response.errorMessage) {
-            throw error
+            guard error.restartsMember(of: .shareGroupHeartbeat, epoch: epoch) else { throw error }
+            return reset()
         }
+        if response.memberEpoch <= 0, response.heartbeatIntervalMs <= 0 { throw .omitted(subject) }
         (epoch, sendsTopics) = (max(response.memberEpoch, 0), response.memberEpoch <= 0)
         heartbeatInterval = max(Int64(response.heartbeatIntervalMs), 10)
         if let topics = response.assignment?.topicPartitions {

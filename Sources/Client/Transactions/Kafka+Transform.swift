@@ -18,6 +18,7 @@ extension Kafka {
     ///
     /// If the member loses its partitions or the broker asks for an abort, the transaction is
     /// aborted and reading goes back to the committed offsets. `body` may then see records again.
+    /// An outage is waited out in the same way, for up to `outageTimeout`.
     ///
     /// - Parameters:
     ///   - transactionalID: as for `transaction(id:)`. Each member needs its own.
@@ -36,9 +37,8 @@ extension Kafka {
         (settings.commitMode, settings.commitsInLoop, settings.readsCommitted) = (
             .manual, true, true
         )
-        var loop = TransformLoop(try transactionalProducer(transactionalID), cluster)
-        // Aborts what a predecessor left open. Until then the group's offsets cannot be read.
-        try await loop.producer.run { _ in }
+        var loop = TransformLoop(try transactionalProducer(transactionalID), cluster, settings)
+        try await loop.settle()
         let interval = settings.commitInterval
         try await consume(topic, group: group, until: end, settings: settings, hooks: hooks) {
             records in
@@ -55,21 +55,24 @@ extension Kafka {
 
 /// The part of `transform` that does not depend on the records' types.
 private struct TransformLoop {
-    /// After these, another attempt from the committed offsets may succeed.
-    private static let passingErrors: [ErrorCode] = [
-        .illegalGeneration, .unknownMemberId, .rebalanceInProgress, .staleMemberEpoch,
-        .fencedMemberEpoch, .transactionAbortable, .invalidProducerIdMapping, .unknownProducerId,
-        .outOfOrderSequenceNumber, .invalidProducerEpoch, .invalidTxnState,
-    ]
-
-    let producer: TransactionalProducer
+    private let producer: TransactionalProducer
     private let cluster: Cluster
-    /// The aborts since the last commit.
+    private let outageLimit: Int64
+    /// The failures since the last commit.
     private var pauses = RetryPauses()
 
-    init(_ producer: TransactionalProducer, _ cluster: Cluster) {
-        self.producer = producer
-        self.cluster = cluster
+    init(_ producer: TransactionalProducer, _ cluster: Cluster, _ settings: ConsumerSettings) {
+        (self.producer, self.cluster, outageLimit) = (producer, cluster, settings.outageLimit)
+    }
+
+    /// Ends what an earlier transaction left open. Until then the group's offsets cannot be read.
+    mutating func settle(isolation: isolated (any Actor)? = #isolation) async throws {
+        while true {
+            do { return try await producer.run { _ in } } catch let error as KafkaError {
+                guard error.isOutage || error.asksForAbort else { throw error }
+                try await pause(after: error, .stalled, "transform is held up, and keeps trying")
+            }
+        }
     }
 
     /// Commits a batch and all other positions, or else rewinds the consumer or throws.
@@ -107,28 +110,57 @@ private struct TransformLoop {
             consumer.driver.step { state, _ in state.machine.fetcher.noteCommitted(offsets) }
             pauses = RetryPauses()
             return true
-        } catch let error as KafkaError where Self.isPassing(error, offsets) {
-            let (now, limits) = (cluster.clock.monotonic(), cluster.configuration)
-            if pauses.failures >= 5, pauses.hasLasted(limits.timeoutMilliseconds, at: now) {
-                throw error
-            }
+        } catch let error as KafkaError
+            where error.isOutage || error.asksForAbort || error.isDeletion(of: offsets)
+        {
+            try await pause(after: error, .transactionAborted, "reading a batch again")
+            // A commit with an unknown outcome is repeated here, so the offsets say what became of it.
+            try await settle()
             consumer.seekToCommitted()
-            cluster.events.post(.transactionAborted, .warning, "reading a batch again: \(error)")
-            await cluster.pause(milliseconds: pauses.failed(at: now, limits.backoffMilliseconds))
             return false
         }
     }
 
-    private static func isPassing(_ error: KafkaError, _ offsets: [TopicPartition: GroupOffset])
-        -> Bool
-    {
-        guard error.isDefinite, error.kind != .fenced else { return false }
-        // The input has been deleted. The consumer waits for a new topic of that name.
-        if case .missing(.topic(let name))? = error.cause as? ClientError {
-            return offsets.keys.contains { $0.topic.exact == name.exact }
+    /// Throws the error if the producer cannot go on, or if failures have gone on for too long.
+    private mutating func pause(
+        after error: KafkaError, _ kind: KafkaEvent.Kind, _ message: String,
+        isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        if case .failed = producer.coordinator.phase { throw error }
+        let (now, limits) = (cluster.clock.monotonic(), cluster.configuration)
+        let pause = pauses.failed(at: now, limits.backoffMilliseconds)
+        // An outage has outlasted the retries of a request before it gets here.
+        let isOver =
+            error.isOutage
+            ? pauses.hasLasted(outageLimit - limits.timeoutMilliseconds, at: now)
+            : pauses.failures > 5 && pauses.hasLasted(limits.timeoutMilliseconds, at: now)
+        if isOver { throw error }
+        cluster.events.post(kind, .warning, "\(message): \(error)")
+        do { try await cluster.timers.sleep(milliseconds: pause) } catch {
+            throw KafkaError.wrapping(error)
         }
-        return error.kind == .transactionAborted
-            || passingErrors.contains { $0.rawValue == error.code }
+    }
+}
+
+extension KafkaError {
+    /// Whether a request of a transaction has failed only because its retries ran out of time.
+    fileprivate var isOutage: Bool {
+        kind == .bufferFull
+            || (cause as? ClientError)?.reaction(to: .initProducerId).retries == true
+    }
+
+    /// Whether another transaction from the committed offsets may succeed.
+    fileprivate var asksForAbort: Bool {
+        guard kind != .fenced, let code else { return kind == .transactionAborted }
+        return [APIKey.produce, .txnOffsetCommit].contains {
+            [.abort, .newEpoch].contains(ErrorTable.reaction(to: code, from: $0))
+        }
+    }
+
+    /// Whether the input has been deleted. The consumer waits for a new topic of that name.
+    fileprivate func isDeletion(of offsets: [TopicPartition: GroupOffset]) -> Bool {
+        guard case .missing(.topic(let name))? = cause as? ClientError else { return false }
+        return offsets.keys.contains { $0.topic.exact == name.exact }
     }
 }
 

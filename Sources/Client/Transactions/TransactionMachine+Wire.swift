@@ -93,10 +93,7 @@ extension TransactionMachine.Call {
             return .refused(error)
         }
         guard let partition = missing.min() else { return .accepted() }
-        return .unanswered(
-            .refused(
-                .unknownServerError, "partition \(partition) in \(subject)",
-                reason: "missing from the response"))
+        return .unanswered(.omitted("partition \(partition) in \(subject)"))
     }
 }
 

@@ -28,6 +28,16 @@ struct TransactionMachine: Sendable {
         case addGroup(TransactionOffsets)
         case commitOffsets(TransactionOffsets)
         case end(commits: Bool)
+
+        var api: APIKey {
+            switch self {
+            case .initialize: .initProducerId
+            case .addPartitions: .addPartitionsToTxn
+            case .addGroup: .addOffsetsToTxn
+            case .commitOffsets: .txnOffsetCommit
+            case .end: .endTxn
+            }
+        }
     }
 
     /// One attempt at a request.
@@ -135,7 +145,7 @@ struct TransactionMachine: Sendable {
         switch reply {
         case .accepted(let new, let version2): return accept(call, new, usesVersion2: version2)
         case .notSent(let cause):
-            (error, isRetriable) = (cause, cause.isRetriable)
+            (error, isRetriable) = (cause, cause.reaction(to: .findCoordinator).retries)
         case .unanswered(let cause):
             (error, isRetriable) = (cause, cause.isRetriable)
             if !call.usesVersion2, call.identity == identity { spent = identity }
@@ -189,18 +199,19 @@ struct TransactionMachine: Sendable {
 
     /// nil if the request is to be repeated.
     private mutating func refuse(_ call: Call, _ error: ClientError) -> Step? {
+        let reaction = error.reaction(to: call.request.api)
         var code: ErrorCode?
         if case .refused(let refusal) = error { code = refusal.errorCode }
         // With transaction version 2, a transaction that has timed out gets INVALID_TXN_STATE.
-        let isFenced = [.producerFenced, .invalidProducerEpoch, .invalidTxnState].contains(code)
+        let isFenced = reaction == .fence
         let failure: KafkaError =
             isFenced ? .producerFenced(transactionalID, error) : .delivery(error, isDefinite: true)
-        let isUnknownID = code == .invalidProducerIdMapping || code == .unknownProducerId
+        let isUnknownID = reaction == .newEpoch
         if isUnknownID { spent = identity }
         switch call.request {
         case .end(commits: true):
-            let isFinal = isFenced || code == .transactionalIdAuthorizationFailed
-            guard isFinal || isUnknownID || code == .transactionAbortable else {
+            let isFinal = isFenced || reaction == .fail
+            if reaction.retries {
                 // Any other error may come after the coordinator has written its decision.
                 if code != .concurrentTransactions, code != .coordinatorLoadInProgress {
                     mayBeCommitted = true
@@ -215,7 +226,7 @@ struct TransactionMachine: Sendable {
             (state, spent) = (.idle, identity)
             return call.begins ? begin(avoiding: nil, by: call.deadline) : .done(nil)
         default:
-            if error.isRetriable { return nil }
+            if reaction.retries { return nil }
             if isFenced { state = .failed(failure) }
             return .done(failure)
         }

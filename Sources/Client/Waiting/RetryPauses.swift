@@ -9,6 +9,8 @@ struct RetryPauses: Sendable {
     private(set) var failures = 0
     /// When the last pause that `failed` began is over.
     private(set) var retryAt: MonotonicTime?
+    /// Not nil once the failures are worth a report.
+    private(set) var stall: Stall?
     private var backoff: Backoff?
     private var since: MonotonicTime?
 
@@ -27,9 +29,15 @@ struct RetryPauses: Sendable {
     /// Like `next`, for a state machine. The clock's low digits serve as chance, so that a run can be
     /// repeated from its times.
     @discardableResult
-    mutating func failed(at now: MonotonicTime, _ delays: ClosedRange<Int64>) -> Int64 {
+    mutating func failed(
+        at now: MonotonicTime, _ delays: ClosedRange<Int64>, because cause: ClientError? = nil
+    ) -> Int64 {
         let pause = next(delays, chance: now.nanoseconds.magnitude / 1000)
         (retryAt, since) = (now.adding(milliseconds: pause), since ?? now)
+        if let cause, cause.isTimeout || hasLasted(Stall.thresholdMilliseconds, at: now) {
+            stall = Stall(
+                cause: cause, time: now, milliseconds: now.milliseconds(since: since ?? now))
+        }
         return pause
     }
 

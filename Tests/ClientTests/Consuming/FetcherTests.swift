@@ -59,9 +59,22 @@ struct FetcherTests {
         var firsts: [String?] = []
         for _ in 0..<3 {
             firsts.append(try rig.respond(to: FetchRequest.self).listed.first)
-            rig.wait(20)
+            rig.wait(1000)
         }
         #expect(firsts == ["0@0", "1@0", "2@0"])
+    }
+
+    @Test("a leader that has been replaced and keeps responding with nothing is left")
+    func deposedLeader() throws {
+        let rig = ConsumerRig(reading: [1])
+        try rig.fetched()
+        (rig.leaders, rig.leaderEpoch) = ([2], 1)
+        rig.wait(14_000)
+        try rig.fetched()
+        #expect(rig.metadataRequests == 1)
+        rig.wait(1000)
+        try rig.fetched()
+        #expect(try rig.pending(FetchRequest.self, at: 2).listed == ["0@0"])
     }
 
     @Test("a partition that cannot be read costs the others no record")
@@ -310,7 +323,7 @@ struct FetcherTests {
         let rig = ConsumerRig(reading: [1])
         try rig.fetched(.records(0..<1), .records(0..<1), .records(1..<2), .records(0..<1, of: 9))
         #expect(try rig.poll() == ["0@0"])
-        for _ in 0..<2 { try rig.respond(to: FetchRequest.self) }
+        try rig.respond(to: FetchRequest.self)
         #expect(rig.calls.isEmpty)
         try rig.perform { try $0.seek(first, to: .earliest) }
         try rig.respond(to: ListOffsetsRequest.self)

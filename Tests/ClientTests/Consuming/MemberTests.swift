@@ -385,8 +385,8 @@ struct MemberTests {
                 $1.errorCode = ErrorCode.rebalanceInProgress.rawValue
             }
         }
-        #expect(joins == 8)
-        rig.wait(100)
+        #expect(joins == 5)
+        rig.wait(1000)
         #expect(rig.has(JoinGroupRequest.self))
     }
 }

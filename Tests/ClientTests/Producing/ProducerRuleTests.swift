@@ -49,7 +49,7 @@ struct ProducerRuleTests {
 
     @Test("rule 1: a partition that a response leaves out or names twice has an unknown outcome")
     func badResponse() throws {
-        let rig = ProducerRig()
+        let rig = ProducerRig { $0.retries = 0 }
         try rig.append("a")
         try rig.reply(.response(ProduceResponse()))
         try rig.append("b")

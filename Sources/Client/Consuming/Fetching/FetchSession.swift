@@ -21,6 +21,9 @@ struct FetchSession: Sendable {
     private(set) var usesIDs = false
     private var fullRequests = 0
 
+    /// Whether the next or the outstanding request lists only changes.
+    var isIncremental: Bool { epoch > 0 }
+
     /// The newest version that can name the topics of the last request.
     var versionLimit: Int16 { usesIDs ? .max : 12 }
 

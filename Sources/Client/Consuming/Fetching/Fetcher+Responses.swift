@@ -27,8 +27,12 @@ extension Fetcher {
             failure = error
         }
         for place in claimAll(flight) {
-            failed(place, failure ?? .omitted("partition \(readers[place].partition)"), now: now)
+            failed(place, failure ?? omission(of: place), from: nil, now: now)
         }
+    }
+
+    private func omission(of place: Int) -> ClientError {
+        .omitted("partition \(readers[place].partition)")
     }
 
     /// The reader that a part of a response is for. nil if it was not asked for, was already
@@ -59,14 +63,15 @@ extension Fetcher {
                 let partition = TopicPartition(topic.name, part.partitionIndex)
                 guard let place = claim(partition, &flight) else { continue }
                 if let error = ClientError(part.errorCode, "partition \(partition)") {
-                    failed(place, error, now: now)
+                    failed(place, error, from: .listOffsets, now: now)
                     continue
                 }
                 // Version 0 gives a list.
                 let offset = Offset(part.oldStyleOffsets.first ?? part.offset)
                 let found = LogPosition(offset: offset, epoch: LeaderEpoch(part.leaderEpoch))
                 guard let found = offset < .zero ? readers[place].endBeforeLookup : found else {
-                    failed(place, .refused(.offsetNotAvailable, "partition \(partition)"), now: now)
+                    let error = ClientError.refused(.offsetNotAvailable, "partition \(partition)")
+                    failed(place, error, from: .listOffsets, now: now)
                     continue
                 }
                 resolve(place, to: found, into: &effects)
@@ -110,7 +115,7 @@ extension Fetcher {
                 guard let place = claim(partition, &flight) else { continue }
                 let end = Offset(part.endOffset)
                 if let error = ClientError(part.errorCode, "partition \(partition)") {
-                    failed(place, error, now: now)
+                    failed(place, error, from: .offsetForLeaderEpoch, now: now)
                 } else if end < .zero || part.leaderEpoch < 0
                     || end >= readers[place].fetchPosition.offset
                 {
@@ -144,18 +149,16 @@ extension Fetcher {
         into effects: inout [ConsumerEffect]
     ) {
         var flight = flight
+        let wasIncremental = links[broker]?.session.isIncremental == true
         links[broker]?.session.received(response)
         links[broker]?.quietUntil = flight.sentAt.adding(
             milliseconds: max(min(settings.fetchMaxWait.milliseconds, 20), 1))
         if let error = ClientError(response.errorCode, "fetch from broker \(broker)") {
-            if error.isRefusal(.fetchSessionIdNotFound)
-                || error.isRefusal(.invalidFetchSessionEpoch)
-            {
-                return
-            }
-            for place in claimAll(flight) { failed(place, error, now: now) }
+            if wasIncremental, error.reaction(to: .fetch) == .newSession { return }
+            for place in claimAll(flight) { failed(place, error, from: .fetch, now: now) }
             return
         }
+        suspectIfIdle(broker, now: now)
         var names: [TopicID: String] = [:]
         for reader in readers { names[reader.topicID] = reader.partition.topic }
         for topic in response.responses {
@@ -170,12 +173,36 @@ extension Fetcher {
                     refused(place, part, by: broker, now: now, into: &effects)
                 } else if store(part, in: place, from: broker, now: now) {
                     links[broker]?.quietUntil = nil
+                    links[broker]?.idleSince = nil
                 }
             }
         }
-        // Within a session, a broker leaves out the partitions that have nothing new.
-        for place in claimAll(flight) { accepted(place) }
+        for place in claimAll(flight) {
+            if response.throttleTimeMs > 0, response.responses.isEmpty {
+                // A quota is not an outage, so `outageTimeout` does not apply.
+                let error = ClientError.refused(
+                    .throttlingQuotaExceeded, "fetch from broker \(broker)")
+                readers[place].backoff.failed(at: now, settings.retryDelays, because: error)
+            } else if response.sessionId == 0 {
+                failed(place, omission(of: place), from: .fetch, now: now)
+            } else {
+                // Within a session, a broker leaves out the partitions that have nothing new.
+                accepted(place)
+            }
+        }
     }
+
+    /// A leader that is cut off from its cluster does not know that it was replaced, and responds as if
+    /// nothing were written. Only the metadata of another broker shows the difference.
+    private mutating func suspectIfIdle(_ broker: BrokerID, now: MonotonicTime) {
+        if let since = links[broker]?.idleSince {
+            if now.milliseconds(since: since) < Self.idleMilliseconds { return }
+            needsMetadata = true
+        }
+        links[broker]?.idleSince = now
+    }
+
+    private static let idleMilliseconds: Int64 = 15_000
 
     private mutating func accepted(_ place: Int) {
         readers[place].backoff = RetryPauses()
@@ -225,13 +252,14 @@ extension Fetcher {
     ) {
         let partition = readers[place].partition
         let hint = part.currentLeader
-        if part.errorCode == ErrorCode.offsetOutOfRange.rawValue {
+        guard let error = ClientError(part.errorCode, "partition \(partition)") else { return }
+        if error.reaction(to: .fetch) == .resetOffset {
             outOfRange(place, isFromLeader: broker == readers[place].leader, now: now)
         } else if hint.leaderId >= 0, LeaderEpoch(hint.leaderEpoch) > readers[place].leaderEpoch {
             // The response names the new leader, so metadata is not needed (KIP-951).
             setLeader(BrokerID(hint.leaderId), epoch: LeaderEpoch(hint.leaderEpoch), of: place)
-        } else if let error = ClientError(part.errorCode, "partition \(partition)") {
-            failed(place, error, now: now)
+        } else {
+            failed(place, error, from: .fetch, now: now)
         }
     }
 
@@ -245,7 +273,8 @@ extension Fetcher {
         {
             // This leader has been replaced and does not know it. The limit is for an offset that
             // comes from another log.
-            failed(place, .refused(.fencedLeaderEpoch, "partition \(partition)"), now: now)
+            let error = ClientError.refused(.fencedLeaderEpoch, "partition \(partition)")
+            failed(place, error, from: .fetch, now: now)
         } else if readers[place].hasBuffer {
             readers[place].state = .draining
         } else if settings.resetsOutOfRange, let start = settings.start?.kind, !start.isOffset {

@@ -30,6 +30,8 @@ struct Fetcher: Sendable {
         var flight: Flight?
         /// Keeps a broker that responds at once with nothing from causing a busy loop.
         var quietUntil: MonotonicTime?
+        /// Since when it has had no records, or since metadata was last requested because of that.
+        var idleSince: MonotonicTime?
     }
 
     let settings: ConsumerSettings
@@ -167,14 +169,17 @@ struct Fetcher: Sendable {
     }
 
     /// Retries the partition later, with new metadata, unless the error is permanent.
-    mutating func failed(_ place: Int, _ error: ClientError, now: MonotonicTime) {
+    mutating func failed(_ place: Int, _ error: ClientError, from api: APIKey?, now: MonotonicTime)
+    {
         readers[place].replica = nil
         needsMetadata = true
-        backOff(place, error, now: now)
+        backOff(place, error, from: api, now: now)
     }
 
-    private mutating func backOff(_ place: Int, _ error: ClientError, now: MonotonicTime) {
-        if !readers[place].backoff.tolerates(error, at: now, settings) {
+    private mutating func backOff(
+        _ place: Int, _ error: ClientError, from api: APIKey? = nil, now: MonotonicTime
+    ) {
+        if !readers[place].backoff.tolerates(error, from: api, at: now, settings) {
             readers[place].state = .failed(.other(error))
         }
     }
@@ -183,6 +188,6 @@ struct Fetcher: Sendable {
 extension ClientError {
     /// Whether a topic's error in metadata will not go away. A missing topic may yet be created.
     var isPermanentForTopic: Bool {
-        isRefusal(.topicAuthorizationFailed) || isRefusal(.invalidTopicException)
+        if case .refused = self { reaction(to: .metadata) == .fail } else { false }
     }
 }

@@ -43,6 +43,8 @@ final class ProducerBatch: @unchecked Sendable {
     /// The producer id, epoch and first sequence. nil until it is first sent.
     var author: RecordBatchBuilder.Producer?
     var retries = 0
+    /// How often a connection was lost over it while it was larger than any that a broker had read.
+    var hangUps = 0
     /// Whether any attempt may have reached the log.
     var mayBeWritten = false
     /// Whether an earlier batch with the same producer epoch has failed.

@@ -116,7 +116,7 @@ extension ProducerMachine {
         _ topic: TopicQueue, _ error: ClientError, now: MonotonicTime
     ) {
         topic.lastError = error
-        var isFinal = !error.isRetriable
+        var isFinal = !error.reaction(to: .metadata).retries
         if case .missing = error {
             let since = topic.missingSince ?? now
             topic.missingSince = since

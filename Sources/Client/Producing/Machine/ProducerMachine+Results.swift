@@ -20,6 +20,7 @@ extension ProducerMachine {
         // nil for a partition that is named twice.
         var responses: [ResponseKey: PartitionResponse?] = [:]
         if case .response(let response) = reply {
+            for one in sent { answeredBytes = max(answeredBytes, one.batch.sizeInBytes) }
             for topic in response.responses {
                 for part in topic.partitionResponses {
                     let name = topic.topicId == .zero ? topic.name : ""
@@ -40,7 +41,14 @@ extension ProducerMachine {
                 retryOrFail(one, error, countsAsRetry: false, now: now)
             case .unanswered(let error):
                 one.batch.mayBeWritten = true
-                retryOrFail(one, error, now: now)
+                if case .connectionLost = error, one.batch.sizeInBytes > trustedBytes {
+                    one.batch.hangUps += 1
+                }
+                if one.batch.hangUps < Self.hangUpLimit {
+                    retryOrFail(one, error, now: now)
+                } else {
+                    giveUp(tooLarge: one)
+                }
             case .response:
                 let (name, index) = (one.partition.id.topic, one.partition.id.partition.rawValue)
                 let found =
@@ -59,7 +67,7 @@ extension ProducerMachine {
         guard let response else {
             batch.mayBeWritten = true
             let error = ClientError.refused(
-                .unknownServerError, "partition \(partition.id)",
+                .networkException, "partition \(partition.id)",
                 reason: "missing from the response, or in it twice")
             return retryOrFail(sent, error, now: now)
         }
@@ -75,18 +83,18 @@ extension ProducerMachine {
         }
         let code = ErrorCode(rawValue: response.errorCode)
         if code?.precedesAppend != true { batch.mayBeWritten = true }
-        switch code {
-        case .duplicateSequenceNumber:
+        switch error.reaction(to: .produce) {
+        case .acknowledge:
             // It was written so long ago that the broker no longer knows where.
             acknowledge(sent, BatchPosition(), now: now)
-        case .messageTooLarge where batch.count > 1, .recordListTooLarge where batch.count > 1:
+        case .split where batch.count > 1:
             split(sent, error)
-        case .outOfOrderSequenceNumber where !sent.wasOldest,
-            .unknownProducerId where !sent.wasOldest:
+        case .newEpoch where !sent.wasOldest:
             // An earlier batch has failed. This one is judged when it is the oldest.
             partition.acknowledgedAt = nil
-        case .unknownProducerId
-        where !batch.mayBeWritten && transaction == nil && batch.author?.baseSequence ?? 0 > 0:
+        case .newEpoch
+        where code == .unknownProducerId && !batch.mayBeWritten && transaction == nil
+            && batch.author?.baseSequence ?? 0 > 0:
             // Retention has removed this producer's records, and with them its sequence.
             (batch.followsFailure, partition.needsNewEpoch) = (true, true)
             partition.acknowledgedAt = nil
@@ -122,7 +130,7 @@ extension ProducerMachine {
         _ sent: SentBatch, _ error: ClientError, countsAsRetry: Bool = true, now: MonotonicTime
     ) {
         let (batch, partition) = (sent.batch, sent.partition)
-        var isRetriable = error.isRetriable
+        var isRetriable = error.reaction(to: .produce).retries
         if case .unreachable(_, _, _, wasReached: false) = error {
             // The address that it advertises is probably wrong.
             isRetriable = now.milliseconds(since: batch.created) < limits.unreachedMilliseconds
@@ -141,7 +149,7 @@ extension ProducerMachine {
         partition.lastError = error
         // The batches of one window fail together, which counts once.
         guard partition.retryAt <= now else { return }
-        let pause = partition.pauses.failed(at: now, limits.retryMilliseconds)
+        let pause = partition.pauses.failed(at: now, limits.retryMilliseconds, because: error)
         partition.retryAt = now.adding(milliseconds: isBrief ? 20 : pause)
     }
 
@@ -154,6 +162,38 @@ extension ProducerMachine {
         partition.acknowledgedAt = nil
         bufferedBytes += halves.reduce(0) { $0 + $1.reservedBytes } - batch.reservedBytes
         statistics.batchesSplit += 1
+    }
+
+    // MARK: Batches that are too large for a request
+
+    /// A broker does not respond to a request above `socket.request.max.bytes`: it hangs up. After so
+    /// many lost connections, the size of a batch above `trustedBytes` is taken to be the reason.
+    private static let hangUpLimit = 3
+
+    /// The size up to which a broker is expected to read a batch.
+    var trustedBytes: Int { max(limits.requestBytes, answeredBytes) }
+
+    /// Whether a request to the broker may end the connection. Nothing is sent after it, because
+    /// those batches would share its fate.
+    func hasDoubtfulCall(to broker: BrokerID) -> Bool {
+        calls.values.contains { $0[0].broker == broker && $0[0].batch.sizeInBytes > trustedBytes }
+    }
+
+    private mutating func giveUp(tooLarge sent: SentBatch) {
+        let error = ClientError.refused(
+            .messageTooLarge, "partition \(sent.partition.id)",
+            reason: "broker \(sent.broker) closed the connection each time that it was sent "
+                + "\(sent.batch.sizeInBytes) bytes; is that above its socket.request.max.bytes?")
+        if sent.batch.count > 1 { return split(sent, error) }
+        fail(sent.batch, in: sent.partition, with: .delivery(error, isDefinite: true))
+    }
+
+    // MARK: Stalls
+
+    /// - Parameter includesIdle: also partitions whose records have all failed meanwhile.
+    func stalls(includesIdle: Bool) -> [Stall] {
+        let partitions = includesIdle ? topicList.flatMap(\.partitions) : active
+        return partitions.compactMap(\.pauses.stall) + [identityPauses.stall].compactMap { $0 }
     }
 
     // MARK: Failing

@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusWireProtocol
 
 // Choosing the batches of each request, and numbering them.
 
@@ -42,10 +43,10 @@ extension ProducerMachine {
         case .success(let new):
             (identity, identityPauses) = (new, RetryPauses())
         case .failure(let error):
-            identityPauses.failed(at: now, limits.retryMilliseconds)
+            identityPauses.failed(at: now, limits.retryMilliseconds, because: error)
             for partition in active {
                 partition.lastError = error
-                if error.isRetriable { continue }
+                if error.reaction(to: .initProducerId).retries { continue }
                 failAll(
                     in: partition, includingInFlight: false,
                     with: .delivery(error, isDefinite: true))
@@ -74,7 +75,7 @@ extension ProducerMachine {
         // The oldest go first, so that no partition starves when requests are full.
         ready.sort { $0.batch.serial < $1.batch.serial }
         let before = callCount
-        for broker in due {
+        for broker in due where !hasDoubtfulCall(to: broker) {
             var sent: [SentBatch] = []
             var size = 0
             for (partition, batch, leader) in ready where leader == broker {

@@ -75,6 +75,8 @@ struct ProducerMachine: ~Copyable, Sendable {
     var callCount = 0
     var calls: [Int: [SentBatch]] = [:]
     var callsByBroker: [BrokerID: Int] = [:]
+    /// The size of the largest batch that has got a response.
+    var answeredBytes = 0
 
     var identity: ProducerIdentity?
     var isRequestingIdentity = false
