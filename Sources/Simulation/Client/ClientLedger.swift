@@ -20,6 +20,7 @@ final class ClientLedger: @unchecked Sendable {
         let offset: Int64
     }
 
+    let renewed: RenewedTopic
     private let judge: Judge
     /// What the observer has read, by partition.
     private var source: [[Value]]
@@ -37,12 +38,16 @@ final class ClientLedger: @unchecked Sendable {
 
     init(partitions: Int, judge: Judge) {
         self.judge = judge
+        renewed = RenewedTopic(judge: judge)
         source = Array(repeating: [], count: partitions)
         target = source
         newest = source.map { _ in [:] }
     }
 
     var acknowledgedCount: Int { acknowledged.count }
+
+    /// How many records have been acknowledged, copied and handled.
+    var progress: [Int] { [acknowledged.count, target.joined().count, handled.count] }
 
     func taken() { pending += 1 }
 

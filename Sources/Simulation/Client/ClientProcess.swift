@@ -18,19 +18,24 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
     let random: SeededRandomSource
     private let lifetime = Lifetime()
     private let network: SimulatedNetwork
+    private let logins: StalePasswordNetwork
     private let world: World
     private let judge: Judge
     private let trace: (any LogSink)?
     private var task: Task<Void, Never>?
+    /// Of the present client.
+    private var clientStart = MonotonicTime(nanoseconds: .min)
+    private var hasConnected = false
     private(set) var hasEnded = false
 
-    init(_ name: String, in scene: ClusterScene, seed: UInt64) {
-        (self.name, judge, trace) = (name, scene.judge, scene.trace)
+    init(_ name: String, on fabric: Fabric, judge: Judge, trace: (any LogSink)?, seed: UInt64) {
+        (self.name, self.judge, self.trace) = (name, judge, trace)
         random = SeededRandomSource(seed: seed)
         network = SimulatedNetwork(
-            fabric: scene.fabric, host: name, lifetime: lifetime, loops: 1, seed: random.next())
+            fabric: fabric, host: name, lifetime: lifetime, loops: 1, seed: random.next())
+        logins = StalePasswordNetwork(network)
         world =
-            SimulatedWorld(disk: SimulatedDisk(), clock: scene.agenda.clock, seed: random.next())
+            SimulatedWorld(disk: SimulatedDisk(), clock: fabric.agenda.clock, seed: random.next())
             .world
     }
 
@@ -51,7 +56,9 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
                 do {
                     try await run(program, settings)
                     break
-                } catch let error as KafkaError where isExpected(error) || Task.isCancelled {
+                } catch let error as KafkaError
+                    where isExpected(error) || Task.isCancelled || isFirstLoginRefused(error)
+                {
                     judge.excuse(.clientError, if: !Task.isCancelled)
                     note("starts again: \(error)")
                     await sleep(100...1000)
@@ -65,11 +72,20 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
         }
     }
 
+    /// Credentials that have never worked are an error at once.
+    private func isFirstLoginRefused(_ error: KafkaError) -> Bool {
+        error.kind == .authenticationFailed && clientStart < logins.staleUntil && !hasConnected
+    }
+
     private func run(_ program: Program, _ settings: KafkaSettings) async throws {
-        let kafka = try Kafka(settings, world: world, host: (network, self))
+        let kafka = try Kafka(settings, world: world, host: (logins, self))
         let events = kafka.events
+        (clientStart, hasConnected) = (world.clock.monotonic(), false)
         async let logged: Void = {
-            for await event in events { note("\(event)") }
+            for await event in events {
+                note("\(event)")
+                if event.kind == .connected { hasConnected = true }
+            }
         }()
         try await kafka.run { try await program(self, $0) }
         await logged
@@ -79,6 +95,9 @@ final class ClientProcess: TaskExecutor, @unchecked Sendable {
 
     /// Nothing of it runs until then.
     func pause(until time: MonotonicTime) { lifetime.pause(until: time) }
+
+    /// Brokers refuse its logins until then.
+    func spoilLogins(until time: MonotonicTime) { logins.staleUntil = time }
 
     /// Lets go of its connections and timers.
     func discard() { network.die(isSilent: true) }

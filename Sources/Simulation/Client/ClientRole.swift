@@ -14,6 +14,10 @@ enum ClientRole: Equatable {
     case service
     /// Creates the topics, and runs `read` on both.
     case observer
+    /// Deletes, creates and fills the `RenewedTopic`.
+    case renewer
+    /// These run `consume` and `process` on it, in one group.
+    case renewedReader, renewedService
 
     private typealias Topic = KafkaTopic<String?, ClientLedger.Value>
 
@@ -30,11 +34,13 @@ enum ClientRole: Equatable {
         // Markers that wait for a dead connection can outlast a short delivery timeout.
         let isRetriable = code?.isRetriable == true || code == .concurrentTransactions
         let isOutage = error.kind == .unreachable || error.kind == .timedOut || isRetriable
-        switch self {
-        case .copier: return isOutage || error.kind == .fenced || error.isOutcomeUnknown
-        case .writer: return isOutage
         // Only a client that has never reached a broker gives up.
-        case .reader, .service: return error.message.hasPrefix("no broker is reachable:")
+        let isNew = error.message.hasPrefix("no broker is reachable:")
+        switch self {
+        case .copier: return isNew || error.kind == .fenced
+        case .writer: return isOutage || error.kind == .authenticationFailed
+        case .renewer: return isOutage || error.kind == .unknownTopic
+        case .reader, .service, .renewedReader, .renewedService: return isNew
         case .observer: return false
         }
     }
@@ -65,6 +71,9 @@ enum ClientRole: Equatable {
                 try await Self.handle($0, process, ledger)
             }
         case .observer: try await Self.observe(with: kafka, ledger, partitions, hooks)
+        case .renewer: try await ledger.renewed.renew(in: process, with: kafka, while: ledger)
+        case .renewedReader: try await ledger.renewed.consume(in: process, with: kafka)
+        case .renewedService: try await ledger.renewed.process(in: process, with: kafka)
         }
     }
 

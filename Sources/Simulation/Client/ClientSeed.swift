@@ -19,11 +19,15 @@ enum ClientFault: PlannedFault {
     case pauseProgram
     /// A program and a node do not reach each other for a while.
     case separateProgram
+    /// The `RenewedTopic` is deleted and created again.
+    case renewTopic
+    /// A program's logins are refused for a while, if the cluster has logins.
+    case refuseLogins
 
     var usualWeight: Int {
         switch self {
-        case .killNode, .disconnect, .loseProgram: 3
-        case .stopNode, .pauseNode, .stopProgram, .pauseProgram: 2
+        case .killNode, .disconnect, .loseProgram, .renewTopic: 3
+        case .stopNode, .pauseNode, .stopProgram, .pauseProgram, .refuseLogins: 2
         case .isolateNode, .separateProgram: 1
         }
     }
@@ -31,8 +35,9 @@ enum ClientFault: PlannedFault {
 
 /// A run of three nodes and of programs that use ApusClient, faults and all, from one number.
 ///
-/// Phases: the programs start; things go wrong; all is well; the programs finish. In the end
-/// `ClientLedger` lacks nothing, and every program has closed its client.
+/// Phases: the programs start; things go wrong; all is well; in some seeds one broker is cut off
+/// until every program has got on; the programs finish. In the end `ClientLedger` lacks nothing, and
+/// every program has closed its client.
 package final class ClientSeed: NodesSeed {
     let scene: ClusterScene
     let plan: FaultPlan<ClientFault>
@@ -43,7 +48,9 @@ package final class ClientSeed: NodesSeed {
     /// How the members of each group join: nil for KIP-848.
     private let assignors: (copiers: PartitionAssignor?, readers: PartitionAssignor?)
     private let usesVersion2: Bool
-    /// The present process of each role. The observer is the first.
+    /// Whether clients log in, for a few seconds at a time.
+    private let hasLogins: Bool
+    /// The present process of each role. The observer is the first, and the renewer the second.
     private var programs: [(role: ClientRole, process: ClientProcess)] = []
     private var all: [ClientProcess] = []
 
@@ -57,6 +64,8 @@ package final class ClientSeed: NodesSeed {
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
         let session = [1000, 3000, 9000][random.below(3)]
+        hasLogins = random.chance(2)
+        let logins = hasLogins ? Self.loginSettings(lasting: 4000 + random.below(8000)) : []
         scene = try ClusterScene(
             of: 3, seed: random.next(),
             overrides: [
@@ -69,7 +78,7 @@ package final class ClientSeed: NodesSeed {
                 "group.consumer.session.timeout.ms=6000",
                 "group.consumer.min.heartbeat.interval.ms=500",
                 "group.consumer.heartbeat.interval.ms=500",
-            ], sabotage: sabotage, trace: trace)
+            ] + logins, sabotage: sabotage, trace: trace)
         partitions = 1 + random.below(4)
         ledger = ClientLedger(partitions: partitions, judge: scene.judge)
         let kinds: [PartitionAssignor?] = [nil, nil, .range, .roundRobin, .cooperativeSticky]
@@ -81,6 +90,16 @@ package final class ClientSeed: NodesSeed {
         self.random = random
     }
 
+    private static func loginSettings(lasting milliseconds: Int) -> [String] {
+        [
+            "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+            "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+                + #"username="user" password="secret" user_user="secret";"#,
+            "connections.max.reauth.ms=\(milliseconds)",
+        ]
+    }
+
     /// Throws the first thing that was illegal.
     package func run() throws(Violation) -> BrokerSeed.Outcome {
         let start = scene.agenda.now
@@ -88,6 +107,7 @@ package final class ClientSeed: NodesSeed {
         try begin()
         try suffer()
         try heal()
+        if random.chance(2) { try cutOffBroker() }
         try finish()
         return BrokerSeed.Outcome(
             of: scene, since: start, batches: ledger.acknowledgedCount)
@@ -106,14 +126,14 @@ package final class ClientSeed: NodesSeed {
             return isKnown ? nil : "the topics are created"
         }
         let roles: [ClientRole] =
-            [.writer, .copier("one"), .copier("two"), .reader, .service]
-            + [.writer, .copier("three"), .reader].filter { _ in random.chance(3) }
+            [.renewer, .renewedService, .writer, .copier("one"), .copier("two"), .reader, .service]
+            + [.writer, .copier("three"), .reader, .renewedReader].filter { _ in random.chance(3) }
         programs += roles.map { ($0, start($0)) }
     }
 
     private func lowerTransactionVersion() throws(Violation) {
         let process = makeProcess("operator")
-        process.start(KafkaSettings(servers)) { _ in
+        process.start(access(through: nil)) { _ in
             false
         } program: { _, kafka in
             try await Admin(kafka.cluster).update(
@@ -137,13 +157,36 @@ package final class ClientSeed: NodesSeed {
         }
     }
 
+    /// Clients still reach the broker, and new ones ask it first. It responds from what it last knew.
+    private func cutOffBroker() throws(Violation) {
+        try scene.eventually(within: Self.healing) {
+            let topics = ["source", "target", "__consumer_offsets", "__transaction_state"]
+            let all = topics.flatMap { scene.nodes.image?.topic(named: $0)?.partitions ?? [] }
+            return all.allSatisfy { $0.isr.count == $0.replicas.count } ? nil : "all are in sync"
+        }
+        let node = scene.nodes[random.below(scene.nodes.count)]
+        scene.trace?(.info, "node \(node.id) is cut off")
+        close(node.host, from: scene.nodes.filter { $0 !== node })
+        for index in programs.indices.dropFirst(2) where random.chance(2) {
+            programs[index].process.stop()
+            programs[index].process = start(programs[index].role, through: node)
+        }
+        // Beyond all that had been written before.
+        let goal = ledger.acknowledgedCount + ledger.pending + 10
+        try scene.eventually(within: Self.healing) {
+            ledger.progress.allSatisfy { $0 >= goal }
+                ? nil : "without node \(node.id), \(goal) records get through: \(ledger.progress)"
+        }
+        scene.fabric.openAll()
+    }
+
     private func finish() throws(Violation) {
         ledger.isWriting = false
         // Also those that were replaced: they deliver their last records while they close.
         try scene.within(Self.healing, "the writers flush and end") {
             all.allSatisfy { !$0.name.hasPrefix(ClientRole.writer.name) || $0.hasEnded }
         }
-        try scene.eventually(within: Self.healing) { ledger.shortfall }
+        try scene.eventually(within: Self.healing) { ledger.shortfall ?? ledger.renewed.shortfall }
         // The observer stays, to see whatever the others write twice.
         for (_, process) in programs.dropFirst() { process.stop() }
         try scene.within(Self.healing, "the programs close") {
@@ -160,18 +203,26 @@ package final class ClientSeed: NodesSeed {
 
     // MARK: Programs
 
-    private var servers: String {
-        scene.nodes.shuffled(using: &random).map(\.endpoint.description).joined(separator: ",")
+    /// - Parameter first: the first of the bootstrap servers; nil for any.
+    private func access(through first: SimulatedNode?) -> KafkaSettings {
+        let nodes = scene.nodes.shuffled(using: &random)
+        let ordered = nodes.filter { $0 === first } + nodes.filter { $0 !== first }
+        var settings = KafkaSettings(ordered.map(\.endpoint.description).joined(separator: ","))
+        if hasLogins { settings.security = .init(login: .plain("user", password: "secret")) }
+        return settings
     }
 
     private func makeProcess(_ name: String) -> ClientProcess {
-        all.append(ClientProcess("\(name)-\(all.count)", in: scene, seed: random.next()))
+        all.append(
+            ClientProcess(
+                "\(name)-\(all.count)", on: scene.fabric, judge: scene.judge, trace: scene.trace,
+                seed: random.next()))
         return all[all.count - 1]
     }
 
-    private func start(_ role: ClientRole) -> ClientProcess {
+    private func start(_ role: ClientRole, through first: SimulatedNode? = nil) -> ClientProcess {
         let process = makeProcess(role.name)
-        process.start(settings(of: role)) {
+        process.start(settings(of: role, through: first)) {
             role.expects($0)
         } program: { [ledger, partitions] in
             try await role.run(in: $0, with: $1, ledger, partitions: partitions)
@@ -179,9 +230,9 @@ package final class ClientSeed: NodesSeed {
         return process
     }
 
-    private func settings(of role: ClientRole) -> KafkaSettings {
+    private func settings(of role: ClientRole, through first: SimulatedNode?) -> KafkaSettings {
         func pick<Value>(_ values: Value...) -> Value { values[random.below(values.count)] }
-        var settings = KafkaSettings(servers)
+        var settings = access(through: first)
         settings.requestTimeout = .seconds(pick(2, 10))
         settings.connectTimeout = .seconds(2)
         settings.closeTimeout = .milliseconds(Self.closeMilliseconds)
@@ -209,7 +260,7 @@ package final class ClientSeed: NodesSeed {
 extension ClientSeed {
     func commit(_ fault: ClientFault) {
         let node = scene.nodes[random.below(scene.nodes.count)]
-        let index = 1 + random.below(programs.count - 1)
+        let index = 2 + random.below(programs.count - 2)
         let (role, process) = programs[index]
         let time = Int64(random.below([300, 3000, 15_000][random.below(3)]))
         scene.trace?(.info, "fault: \(fault) (node \(node.id), \(process.name), \(time) ms)")
@@ -229,15 +280,21 @@ extension ClientSeed {
             programs[index].process = start(role)
         case .pauseProgram: process.pause(until: scene.agenda.now.adding(milliseconds: time))
         case .separateProgram: separate(process.name, from: [node], for: time)
+        case .renewTopic: ledger.renewed.isDoomed = true
+        case .refuseLogins: process.spoilLogins(until: scene.agenda.now.adding(milliseconds: time))
         }
     }
 
     /// The end of one separation ends all others too.
     private func separate(_ host: String, from nodes: [SimulatedNode], for milliseconds: Int64) {
+        close(host, from: nodes)
+        later(milliseconds) { if !$0.isHealed { $0.scene.fabric.openAll() } }
+    }
+
+    private func close(_ host: String, from nodes: [SimulatedNode]) {
         for node in nodes {
             scene.fabric.close(from: host, to: node.host)
             scene.fabric.close(from: node.host, to: host)
         }
-        later(milliseconds) { $0.scene.fabric.openAll() }
     }
 }
