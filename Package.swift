@@ -199,6 +199,12 @@ let package = Package(
             ]
         ),
         tests(
+            "ClientErrorTests",
+            [
+                "ApusClient", "ApusSimulation", "ApusWireProtocol", "ApusNetworking",
+                "ApusSecurity", "ApusRecordFormat", "ApusPrimitives",
+            ]),
+        tests(
             "ApusTests",
             [
                 "apus", "ApusBrokerHarness", "ApusClient", "ApusSecurity", "ApusWireProtocol",
