@@ -17,6 +17,12 @@ struct FolderTests {
             "Records", "Catalog", "Logs", "KeyIndex", "Partitions", "Topics", "Reading", "Cursors",
             "Transactions", "Backup", "Adoption", "Store", "ReadOnly",
         ],
+        "Client": [
+            "Values", "Waiting", "Connections", "Cluster", "Admin", "Producing", "Assignors",
+            "ConsumerValues", "Fetching", "Groups", "Consuming", "API", "Transactions",
+            "Processing",
+            "Sharing",
+        ],
     ]
 
     /// The folder of each type that the files declare at their top level, unless it is private.
@@ -106,6 +112,6 @@ private func declaredType(_ line: String) -> Substring? {
     if line.hasPrefix(" ") { return nil }
     let words = line.split { !$0.isLetter && !$0.isNumber }
         .drop { $0 == "public" || $0 == "package" || $0 == "final" }
-    let kinds: Set<Substring> = ["struct", "class", "enum", "protocol", "typealias"]
+    let kinds: Set<Substring> = ["struct", "class", "actor", "enum", "protocol", "typealias"]
     return words.first.map(kinds.contains) == true ? words.dropFirst().first : nil
 }

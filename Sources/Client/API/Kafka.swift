@@ -135,29 +135,8 @@ public final class Kafka: Sendable {
     }
 }
 
-/// State that a client creates on first use and closes with itself, such as its producer.
-protocol KafkaPart: AnyObject, Sendable {
-    /// Finishes what is under way, and rejects further work. At `deadline` the task is cancelled and
-    /// the cluster closes; this must then return promptly, leaving nobody waiting.
-    func close(by deadline: MonotonicTime) async throws
-}
-
 /// The client reports through its events.
 private struct NoLog: LogSink {
     let minimum = LogLevel.error
     func write(_ level: LogLevel, _ line: String) {}
-}
-
-extension Duration {
-    /// Rounded up, and limited to between 0 and a century so that sums do not overflow.
-    var milliseconds: Int64 {
-        let (seconds, attoseconds) = min(max(self, .zero), .seconds(3_155_760_000)).components
-        return seconds * 1000 + (attoseconds + 999_999_999_999_999) / 1_000_000_000_000_000
-    }
-}
-
-extension MonotonicTime {
-    func adding(_ duration: Duration) -> MonotonicTime {
-        adding(milliseconds: duration.milliseconds)
-    }
 }

@@ -2,6 +2,13 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import Synchronization
 
+/// Tells a transaction's coordinator of the partitions that a producer writes to.
+protocol PartitionRegistry: Sendable {
+    var transactionalID: String { get }
+    /// Returns why they could not be added to the open transaction, or nil.
+    func add(_ partitions: [TopicPartition]) async -> KafkaError?
+}
+
 /// Drives a `ProducerMachine`: gives it the time and the events, and carries out its effects.
 ///
 /// Callers and the event loop step the machine under one lock. One task carries out the effects in
@@ -41,7 +48,7 @@ final class Producer: KafkaPart {
     let isDirect: Bool
     let clock: any Clock
     private let didComplete: (@Sendable (DeliveryReport) -> Void)?
-    private let coordinator: TransactionChannel?
+    private let coordinator: (any PartitionRegistry)?
     private let meters: ProducerMeters
     private let state: Mutex<State>
     private let signal: AsyncStream<Void>.Continuation
@@ -49,7 +56,8 @@ final class Producer: KafkaPart {
 
     /// - Parameter coordinator: makes the producer transactional.
     init(
-        _ cluster: Cluster, _ settings: ProducerSettings, coordinator: TransactionChannel? = nil
+        _ cluster: Cluster, _ settings: ProducerSettings,
+        coordinator: (any PartitionRegistry)? = nil
     ) throws {
         try settings.validate()
         self.cluster = cluster

@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// Drives a `TransactionMachine`: finds the coordinators, sends the requests and waits out the
 /// pauses, on the caller's task. An operation takes at most `default.api.timeout.ms`.
-final class TransactionChannel: Sendable {
+final class TransactionChannel: PartitionRegistry {
     private struct State {
         var machine: TransactionMachine
         var transactionCoordinator: BrokerID?
