@@ -2,6 +2,13 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import Synchronization
 
+/// Tells a transaction's coordinator of the partitions that a producer writes to.
+protocol PartitionRegistry: Sendable {
+    var transactionalID: String { get }
+    /// Returns why they could not be added to the open transaction, or nil.
+    func add(_ partitions: [TopicPartition]) async -> KafkaError?
+}
+
 /// Drives a `ProducerMachine`: gives it the time and the events, and carries out its effects.
 ///
 /// Callers and the event loop step the machine under one lock. One task carries out the effects in
@@ -11,6 +18,7 @@ final class Producer: KafkaPart {
     struct State: ~Copyable {
         var machine: ProducerMachine
         var promises: [ProducerMachine.WaitID: Promise<Delivery?>] = [:]
+        var stalls = StallReporter("the producer")
         var scratch = ScratchSpace()
         /// Whether the task that carries out effects has been told that there are some.
         var isSignalled = false
@@ -40,7 +48,7 @@ final class Producer: KafkaPart {
     let isDirect: Bool
     let clock: any Clock
     private let didComplete: (@Sendable (DeliveryReport) -> Void)?
-    private let coordinator: TransactionChannel?
+    private let coordinator: (any PartitionRegistry)?
     private let meters: ProducerMeters
     private let state: Mutex<State>
     private let signal: AsyncStream<Void>.Continuation
@@ -48,7 +56,8 @@ final class Producer: KafkaPart {
 
     /// - Parameter coordinator: makes the producer transactional.
     init(
-        _ cluster: Cluster, _ settings: ProducerSettings, coordinator: TransactionChannel? = nil
+        _ cluster: Cluster, _ settings: ProducerSettings,
+        coordinator: (any PartitionRegistry)? = nil
     ) throws {
         try settings.validate()
         self.cluster = cluster
@@ -88,7 +97,13 @@ final class Producer: KafkaPart {
     }
 
     func step(_ event: ProducerMachine.Event) {
-        withState { $0.machine.step(event, now: clock.monotonic()) }
+        let report = withState { state in
+            let now = clock.monotonic()
+            state.machine.step(event, now: now)
+            let stalls = state.machine.stalls(includesIdle: state.stalls.isStalled)
+            return state.stalls.event(for: stalls, now: now)
+        }
+        if let report { cluster.events.post(report) }
     }
 
     /// Cancellation goes through the machine, which alone knows whether it has taken the record.
