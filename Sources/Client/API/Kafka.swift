@@ -136,7 +136,7 @@ public final class Kafka: Sendable {
 }
 
 /// The client reports through its events.
-private struct NoLog: LogSink {
+struct NoLog: LogSink {
     let minimum = LogLevel.error
     func write(_ level: LogLevel, _ line: String) {}
 }

@@ -9,7 +9,7 @@ internal import Dispatch
 /// A thread here is a serial queue of Dispatch, which gets a thread of its own while it has work.
 /// The jobs of a concurrent queue would share a few threads with Swift's tasks, and a disk that is
 /// slow would stop those, too.
-final class DiskQueue: Sendable {
+package final class DiskQueue: Sendable {
     /// Does the work, and returns what resumes the call that waits for it. So the job, and the store
     /// that it holds, is gone when that call goes on, which may want to open the directory again.
     private typealias Job = @Sendable () -> (@Sendable () -> Void)
@@ -52,10 +52,10 @@ final class DiskQueue: Sendable {
     private let width: Int
 
     /// - Parameter width: how many jobs run at once; 1 at least.
-    init(width: Int) { self.width = max(width, 1) }
+    package init(width: Int) { self.width = max(width, 1) }
 
     /// Runs `body` on one of the threads. It is not cut short when the task is cancelled.
-    func run<Success: Sendable>(
+    package func run<Success: Sendable>(
         _ body: @escaping @Sendable () throws -> Success
     ) async throws -> Success {
         try await withCheckedThrowingContinuation { continuation in

@@ -88,14 +88,14 @@ extension RecordStream {
             private let disk: DiskQueue
             private let positions: StreamPositions?
             /// nil where the sequence ends at the present end.
-            private var subscription: Subscription?
+            private var subscription: AppendWatch?
             private var isOver = false
 
             init(puller: RecordPuller, disk: DiskQueue, positions: StreamPositions?) {
                 self.puller = puller
                 self.disk = disk
                 self.positions = positions
-                subscription = puller.isEndless ? Subscription(puller.partitions) : nil
+                subscription = puller.isEndless ? AppendWatch(puller.partitions) : nil
             }
 
             public mutating func next(
@@ -112,10 +112,10 @@ extension RecordStream {
                     if isLast { isOver = true }
                     if isOver { break }
                     if subscription?.partitions.count == puller.partitionCount {
-                        await subscription?.signal.wait()
+                        await subscription?.wait()
                     } else {
                         // Partitions were added. Pull again, for appends that did not wake us.
-                        subscription = Subscription(puller.partitions)
+                        subscription = AppendWatch(puller.partitions)
                     }
                 }
                 return nil
@@ -147,21 +147,6 @@ extension RecordStream {
             private static func endsFollowing(_ error: any Error) -> Bool {
                 error is CancellationError || error as? LogStoreError == .closed
             }
-        }
-    }
-
-    /// An iterator's place among the followers of its partitions, for as long as it lives.
-    private final class Subscription: Sendable {
-        let signal = FollowSignal()
-        let partitions: [PartitionCore]
-
-        init(_ partitions: [PartitionCore]) {
-            self.partitions = partitions
-            for partition in partitions { partition.followers.add(signal) }
-        }
-
-        deinit {
-            for partition in partitions { partition.followers.remove(signal) }
         }
     }
 }

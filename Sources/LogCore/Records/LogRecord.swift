@@ -1,5 +1,5 @@
 internal import ApusLogEngine
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusRecordFormat
 
 /// A record as it was read from a topic. It shares memory with the records beside it, as `RecordBytes` does.
@@ -55,6 +55,9 @@ public struct LogRecord: Sendable {
         headers.first { $0.name.exact == name.exact }?.value
     }
 
+    /// About what its key, value and headers take.
+    package var sizeInBytes: Int { content.count }
+
     private func bytes(at place: Place) -> RecordBytes? {
         if place.count < 0 { return nil }
         return RecordBytes(content.slice(Int(place.start)..<Int(place.start + place.count)))
@@ -62,7 +65,7 @@ public struct LogRecord: Sendable {
 
     /// - Parameter records: those of a batch, unpacked, in which the place was found.
     @inline(__always)
-    init(_ place: RecordPlace, in records: Bytes, partition: Int) {
+    package init(_ place: RecordPlace, in records: Bytes, partition: Int) {
         let (key, value, headers) = (place.key.range, place.value.range, place.headers)
         let origin = (key ?? value ?? headers).lowerBound
         self.partition = partition

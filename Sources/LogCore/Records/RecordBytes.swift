@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// A key or a value: bytes that never change, shared by reference.
 ///
@@ -13,9 +13,9 @@ internal import ApusPrimitives
 /// beside it (up to a chunk of 256 KiB, or a batch where that is larger): whoever keeps a few of
 /// many for long keeps `detached()` copies.
 public struct RecordBytes: Sendable, Hashable {
-    let bytes: Bytes
+    package let bytes: Bytes
 
-    init(_ bytes: Bytes) { self.bytes = bytes }
+    package init(_ bytes: Bytes) { self.bytes = bytes }
 
     /// No bytes at all. An empty value is a value; a missing one is `nil`.
     public init() { bytes = .empty }

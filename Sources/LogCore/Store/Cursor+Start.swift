@@ -16,6 +16,12 @@ extension Cursor {
         }
     }
 
+    /// The offset at which a stream of this cursor would begin in each partition of `topic`. Blocks.
+    package func begin(in topic: Topic, at start: ReadPosition) throws -> [Int64] {
+        if let missing = topic.core.firstMissing { throw missing }
+        return try begin(in: topic.core.present, at: start, isWholeTopic: true)
+    }
+
     /// Returns the offset to begin at in each partition.
     ///
     /// - Parameters:

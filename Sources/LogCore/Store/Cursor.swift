@@ -82,7 +82,7 @@ public struct Cursor: Sendable {
     }
 
     /// Moves the cursor forward to an offset in each of some partitions, in one step.
-    func commit(_ offsets: [Int: Int64], in topic: Topic) throws {
+    package func commit(_ offsets: [Int: Int64], in topic: Topic) throws {
         let positions = try offsets.sorted { $0.key < $1.key }.map { index, offset in
             (try topic.partition(index), offset)
         }

@@ -40,7 +40,7 @@ public final class LogStore: Sendable {
     /// Nothing may change the directory's records or topics. See `ClusterMembership`.
     let isClusterMember: Bool
     let world: World
-    let disk: DiskQueue
+    package let disk: DiskQueue
     /// For transactions of async code, which would else wait for one another on the threads of `disk`.
     let committing = DiskQueue(width: 1)
     let transactions: TransactionGate

@@ -149,7 +149,8 @@ public struct Transaction: Sendable {
         try commit(cursor, Cursor.offsets(after: records), in: topic)
     }
 
-    private mutating func commit(
+    /// Moves a cursor to these offsets, by partition.
+    package mutating func commit(
         _ cursor: Cursor, _ offsets: [Int: Int64], in topic: Topic
     ) throws {
         guard cursor.store === store, topic.store === store else {

@@ -41,6 +41,7 @@ public final class Node: Sendable {
     public let bootstrapServers: String
 
     let calls: BrokerCalls
+    let companion = Companion()
     /// `Options.timeout`
     let timeoutMilliseconds: Int32
     private let thread: NodeThread
@@ -95,5 +96,8 @@ public final class Node: Sendable {
     ///
     /// - Returns: false if the logs could not be closed cleanly, so that the next start checks them.
     @discardableResult
-    public func stop() async -> Bool { await thread.stop() }
+    public func stop() async -> Bool {
+        await companion.close()
+        return await thread.stop()
+    }
 }

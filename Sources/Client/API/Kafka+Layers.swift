@@ -1,0 +1,64 @@
+package import ApusPrimitives
+package import ApusRecordFormat
+
+// What the package's `EventLog` needs from the client beyond its public API.
+
+extension Kafka {
+    /// The client's one value of this type, which the first call creates. Throws once it is closing.
+    package func attachment<Value: Sendable>(_ make: () -> Value) throws -> Value {
+        try part(Attachment<Value>.self) { Attachment(make()) }.value
+    }
+
+    /// Where readers of committed records stop in each partition, or else its high watermark.
+    package func ends(of partitions: [KafkaPartition], isStable: Bool) async throws
+        -> [KafkaPartition: Int64]
+    {
+        do {
+            let found = try await Admin(cluster).offsets(
+                of: partitions.map(\.base), at: isStable ? .latestStable : .latest)
+            return try found.reduce(into: [:]) { ends, next in
+                ends[KafkaPartition(next.key)] = try next.value.get()?.rawValue
+            }
+        } catch {
+            throw KafkaError.wrapping(error)
+        }
+    }
+
+    /// Like `enqueue`, for a caller that asks for the receipt itself: `flush` does not throw a failure.
+    package nonisolated(nonsending) func submit(_ record: ProducerRecord) async throws -> Delivery {
+        try await producer().submit(record, .awaited)
+    }
+
+    package func report(_ kind: KafkaEvent.Kind, _ message: String) {
+        cluster.events.post(kind, .warning, message)
+    }
+}
+
+private final class Attachment<Value: Sendable>: KafkaPart {
+    let value: Value
+
+    init(_ value: Value) { self.value = value }
+
+    func close(by deadline: MonotonicTime) async throws {}
+}
+
+extension ConsumerBatch {
+    /// Converts the records without copying their bytes. Each list is of one partition.
+    package func runs<Converted>(
+        _ convert: (RecordPlace, _ content: Bytes, _ partition: Int) -> Converted
+    )
+        -> [(partition: KafkaPartition, records: [Converted])]
+    {
+        var runs: [(partition: KafkaPartition, records: [Converted])] = []
+        var rest = records[...]
+        while let batch = rest.first?.batch {
+            let (partition, content) = (KafkaPartition(batch.partition), batch.records.content)
+            if runs.last?.partition != partition { runs.append((partition, [])) }
+            let run = rest.prefix { $0.batch === batch }
+            let number = Int(partition.partition)
+            runs[runs.count - 1].records += run.map { convert($0.place, content, number) }
+            rest = rest.dropFirst(run.count)
+        }
+        return runs
+    }
+}
