@@ -43,6 +43,9 @@ let package = Package(
         .library(name: "ApusClient", targets: ["ApusClient"]),
         .library(name: "ApusJSON", targets: ["ApusJSON"]),
         .library(name: "ApusServer", targets: ["ApusServer", "LogCore"]),
+        .library(name: "ApusEvents", targets: ["ApusEvents"]),
+        .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
+        .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
         .executable(name: "apus", targets: ["apus"]),
@@ -110,6 +113,10 @@ let package = Package(
                 "ApusCodecs", "ApusPrimitives", "ApusHealth", "ApusRequesting",
             ]),
 
+        module("Events", ["LogCore"]),
+        module("EventsClient", ["ApusEvents", "ApusClient"]),
+        module("EventsNode", ["ApusEventsClient", "ApusServer"]),
+
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
         executable("controllerd", ["ApusServer", "CApusOldGlibc"]),
         executable("ApusWiregen", [], path: "Sources/wiregen"),
@@ -132,9 +139,9 @@ let package = Package(
             [
                 "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol", "ApusRecordFormat",
                 "ApusPrimitives",
-                "CApusPlatform", "CApusTLS",
+                "CApusPlatform", "CApusTLS", "ApusEventsClient",
             ],
-            path: "Benchmarks", exclude: ["RESULTS.md"]),
+            path: "Benchmarks", exclude: ["RESULTS.md", "quix_count.py"]),
 
         .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
@@ -211,11 +218,16 @@ let package = Package(
                 "LogCore", "ApusLogShapes",
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
+        tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.
         .executableTarget(
             name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/ClientWorker",
             packageAccess: false, swiftSettings: settings),
+        // An example of a package that would build the server again, for scripts/revenue-kills.
+        .executableTarget(
+            name: "ApusRevenue", dependencies: ["ApusEventsNode"],
+            path: "Examples/Nodes/Sources/Revenue", packageAccess: false, swiftSettings: settings),
         // The tests of an example package. They run here because that package would build the server again.
         .testTarget(
             name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],

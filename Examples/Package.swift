@@ -27,11 +27,17 @@ let package = Package(
                 .product(name: "ApusJSON", package: "apus"),
             ]),
         .executableTarget(
+            name: "Events", dependencies: [.product(name: "ApusEvents", package: "apus")]),
+        .executableTarget(
             name: "Mailer", dependencies: [.product(name: "ApusClient", package: "apus")]),
         // A package of its own, to be copied. It is named here so that the tests compile it.
         .executableTarget(
-            name: "Starter", dependencies: [.product(name: "LogCore", package: "apus")],
+            name: "Starter", dependencies: [.product(name: "ApusEvents", package: "apus")],
             path: "Starter/Sources/Starter"),
+        // Not in Sources, whose programs the tests run to their end.
+        .executableTarget(
+            name: "Follower", dependencies: [.product(name: "LogCore", package: "apus")],
+            path: "Follower"),
         .target(name: "Server", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Client", dependencies: [.product(name: "LogCore", package: "apus")]),
         .target(name: "Networking", dependencies: [.product(name: "LogCore", package: "apus")]),

@@ -8,6 +8,8 @@ let package = Package(
         .executableTarget(
             name: "KeyValue",
             dependencies: [.product(name: "ApusServer", package: "apus")]),
+        .executableTarget(
+            name: "Revenue", dependencies: [.product(name: "ApusEventsNode", package: "apus")]),
         .testTarget(
             name: "OrderTests", dependencies: [.product(name: "ApusServer", package: "apus")]),
     ]

@@ -6,6 +6,6 @@ let package = Package(
     dependencies: [.package(name: "apus", path: "../..")],
     targets: [
         .executableTarget(
-            name: "Starter", dependencies: [.product(name: "LogCore", package: "apus")])
+            name: "Starter", dependencies: [.product(name: "ApusEvents", package: "apus")])
     ]
 )

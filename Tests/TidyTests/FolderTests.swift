@@ -12,6 +12,7 @@ struct FolderTests {
             "Basics", "Formats", "Disk", "Commit", "Producers", "Segment", "Compaction", "Contents",
             "Recovery", "Log", "Cleaner", "Directory",
         ],
+        "Events": ["Values", "Backend", "Log", "State", "Work", "Jobs"],
         "LogInspection": ["Files", "Verify"],
         "LogCore": [
             "Records", "Catalog", "Logs", "KeyIndex", "Partitions", "Topics", "Reading", "Cursors",

@@ -29,11 +29,12 @@ struct GuideTests {
             "docs/client/producing.md", "docs/client/consuming.md",
             "docs/library/embedded-broker.md", "docs/library/store-backups.md",
             "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
-            "docs/library/choosing.md",
+            "docs/library/choosing.md", "docs/library/event-log.md", "docs/library/stream-jobs.md",
             "Sources/LogCore/LogCore.docc/LogCore.md",
             "Sources/Client/ApusClient.docc/ApusClient.md",
             "Sources/Server/ApusServer.docc/ApusServer.md",
             "Sources/JSON/ApusJSON.docc/ApusJSON.md",
+            "Sources/Events/ApusEvents.docc/ApusEvents.md",
         ])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))

@@ -31,6 +31,9 @@ struct ImportTests {
         "Metrics": ["Requests"],
         "Server": ["Metrics", "Console", "LogCore"],
         "Client": ["Requesting", "Networking", "RecordFormat", "Codecs", "Health"],
+        "Events": ["LogCore"],
+        "EventsClient": ["Events", "Client"],
+        "EventsNode": ["EventsClient", "Server"],
         "Simulation": [
             "Server", "Coordination", "LogCore", "Networking", "WireProtocol", "RecordFormat",
             "Primitives", "CAllocations", "Client",
@@ -48,7 +51,7 @@ struct ImportTests {
         "wiregen": [],
         "Benchmarks": [
             "Server", "Client", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Primitives", "CPlatform", "CTLS",
+            "Primitives", "CPlatform", "CTLS", "EventsClient",
         ],
     ]
 

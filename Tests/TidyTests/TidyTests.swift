@@ -58,7 +58,7 @@ struct TidyTests {
     @Test("no Swift concurrency below the faces that Swift programs see")
     func concurrency() {
         let below = written.filter { file in
-            !["Client", "apus", "LogCore"].contains(file.module)
+            !["Client", "apus", "LogCore"].contains(file.module) && !file.module.hasPrefix("Events")
                 && !file.components.contains("Embedded")
                 && !file.components.contains("Embedding")
                 // The programs that the simulator runs on the client's API.

@@ -1,0 +1,112 @@
+package import LogCore
+
+/// What an `EventLog` needs from a store or a cluster. It moves bytes; types, tables, retries and
+/// jobs are written once, above it.
+///
+/// Its methods throw `EventLogError`, `CancellationError`, and what their closures throw.
+package protocol EventBackend: Sendable {
+    /// The store, if it is one. A job then reads its state in place.
+    var store: LogStore? { get }
+
+    /// Creates the topic unless it exists.
+    func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws
+    func describe(_ topic: String) async throws -> TopicFacts
+
+    /// Where a reader of committed records would begin in each partition.
+    func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]
+    /// The name's stored position in each partition that has one.
+    func positions(of name: String, in topic: String) async throws -> [Int: Int64]
+    func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws
+
+    /// Returns when the records are durable.
+    func append(_ output: EventOutput) async throws
+    /// The same, for all records or none.
+    func commit(_ output: EventOutput, instance: String?) async throws
+
+    nonisolated(nonsending) func read(
+        _ request: ReadRequest,
+        _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
+    ) async throws
+
+    /// Lends a feed of the partitions that this instance gets of `topics`.
+    nonisolated(nonsending) func work(
+        on topics: [String], as name: String, instance: String?,
+        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
+    ) async throws
+}
+
+/// What a `RecordFeed` reads.
+package struct ReadRequest: Sendable {
+    package enum Start: Sendable {
+        /// All partitions, from these offsets. Those beyond the list are read from their beginning.
+        case offsets([Int64])
+        /// One partition, up to the end of every transaction that has written to it so far.
+        case state(partition: Int, from: Int64?)
+        /// From the name's positions, which are first stored if it has none.
+        case named(String, otherwise: ReadPosition)
+    }
+
+    package let topic: String
+    package let start: Start
+    package let stop: StopPoint
+}
+
+/// The committed records of one topic, for one task at a time.
+package protocol RecordFeed: Sendable {
+    /// Waits for records. Returns nil at the stop point, and may return none if positions have moved.
+    /// For a named feed, the call says that all earlier records are done.
+    nonisolated(nonsending) func next(limit: Int?) async throws -> [LogRecord]?
+
+    /// The offset after what `next` has returned, by partition. It passes transaction markers.
+    var positions: [Int: Int64] { get }
+
+    /// Notes that the records before these offsets are done.
+    func markDone(_ offsets: [Int: Int64])
+    /// Stores what is done. A named feed also does so from time to time, and when its scope ends.
+    func commit() async throws
+}
+
+/// The committed records of a job's inputs, and the transactions that move its positions.
+///
+/// An *epoch* is a time in which the feed has the same partitions and delivers each record once. A
+/// new epoch begins at the committed positions.
+package protocol WorkFeed: Sendable {
+    /// Delivers what has arrived.
+    ///
+    /// - Parameter waits: whether to wait for a record first. The wait may end without one.
+    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival
+
+    /// Delivers nothing from these partitions, and goes on with all others.
+    func pause(only places: Set<Place>)
+
+    /// Where readers stop now.
+    func ends(of places: [Place]) async throws -> [Place: Int64]
+
+    /// Keeps the partitions from moving to another instance until `release`.
+    ///
+    /// - Returns: false if the epoch is over. Nothing is held then.
+    func hold(epoch: Int) -> Bool
+    func release()
+
+    /// Writes the records and moves the positions, atomically.
+    ///
+    /// - Returns: the offset after the last record of each part that names its partition, if known.
+    ///   nil if the transaction has failed for a reason that passes, which ends the epoch.
+    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]?
+}
+
+/// What one call of `WorkFeed.next` delivers.
+package struct Arrival: Sendable {
+    package let epoch: Int
+    /// For each partition of the epoch, the offset after what has been delivered. nil while the
+    /// feed does not know all of its partitions and their positions; `records` may come before that.
+    package let positions: [Place: Int64]?
+    /// Each list is of one partition.
+    package let records: [(place: Place, records: [LogRecord])]
+
+    package init(
+        epoch: Int, positions: [Place: Int64]?, records: [(place: Place, records: [LogRecord])]
+    ) {
+        (self.epoch, self.positions, self.records) = (epoch, positions, records)
+    }
+}

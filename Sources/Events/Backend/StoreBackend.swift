@@ -1,0 +1,205 @@
+internal import LogCore
+
+/// An `EventLog` on a store: a name is a cursor, and every write is synced.
+struct StoreBackend: EventBackend {
+    /// One cursor in one topic.
+    private struct Claim: Hashable {
+        let store: ObjectIdentifier
+        let name: String
+        let topic: String
+    }
+
+    /// A cursor has one reader at a time. A second would repeat its work, so it waits.
+    private static let claims = Watched<Set<Claim>>([])
+    /// A large append is cut into pieces, because each piece is one batch.
+    private static let pieceBytes = 1 << 20
+
+    let base: LogStore
+    var store: LogStore? { base }
+
+    func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws {
+        var settings = isState ? TopicSettings.state : keeping.isCompacted ? .compacted : .init()
+        settings.retention = keeping.age
+        try await base.perform { [settings] in
+            _ = try base.openTopic(topic, partitions: partitions, settings: settings)
+        }
+    }
+
+    func describe(_ name: String) async throws -> TopicFacts {
+        try await base.perform {
+            let topic = try base.topic(name)
+            return TopicFacts(id: topic.id, partitions: topic.partitionCount)
+        }
+    }
+
+    func offsets(of name: String, at position: ReadPosition) async throws -> [Int64] {
+        try await base.perform {
+            let topic = try base.topic(name)
+            let ends = try topic.stableEnds()
+            if position == .latest { return ends }
+            return try ends.indices.map { try topic.partition($0).offset(of: position) }
+        }
+    }
+
+    func positions(of name: String, in topic: String) async throws -> [Int: Int64] {
+        try await base.perform {
+            let cursor = try base.cursor(named: name)
+            return try base.topic(topic).partitions.reduce(into: [:]) { positions, partition in
+                positions[partition.index] = try cursor.position(of: partition)
+            }
+        }
+    }
+
+    func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
+        let claim = Claim(store: ObjectIdentifier(base), name: name, topic: topic)
+        guard Self.claims.update({ $0.insert(claim).inserted }) else {
+            throw EventLogError(.invalidArgument, "\(name) is reading \(topic)")
+        }
+        defer { Self.claims.update { _ = $0.remove(claim) } }
+        try await base.perform {
+            let (cursor, topic) = (try base.cursor(named: name), try base.topic(topic))
+            for (index, offset) in offsets.enumerated() {
+                try cursor.reset(to: .offset(offset), in: try topic.partition(index))
+            }
+        }
+    }
+
+    func append(_ output: EventOutput) async throws {
+        var hasWritten = false
+        do {
+            let topics = try await base.perform {
+                try output.parts.map { try base.topic($0.topic) }
+            }
+            for (topic, part) in zip(topics, output.parts) {
+                for piece in part.records.pieces(of: Self.pieceBytes) {
+                    try await topic.append(piece, durability: .synced)
+                    hasWritten = true
+                }
+            }
+        } catch {
+            guard var error = EventLogError.wrapping(error) as? EventLogError else { throw error }
+            if hasWritten { error.isOutcomeUnknown = true }
+            throw error
+        }
+    }
+
+    func commit(_ output: EventOutput, instance: String?) async throws {
+        try await base.commit(output) { _ in }
+    }
+
+    nonisolated(nonsending) func read(
+        _ request: ReadRequest,
+        _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
+    ) async throws {
+        guard case .named(let name, _) = request.start else {
+            return try await body(try await StoreRecordFeed(base, request))
+        }
+        try await claiming([request.topic], as: name) {
+            let feed = try await StoreRecordFeed(base, request)
+            do { try await body(feed) } catch {
+                try? await feed.commit()
+                throw error
+            }
+            try await feed.commit()
+        }
+    }
+
+    nonisolated(nonsending) func work(
+        on topics: [String], as name: String, instance: String?,
+        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
+    ) async throws {
+        try await claiming(topics, as: name) {
+            try await body(try await StoreWorkFeed(base, topics, name: name))
+        }
+    }
+
+    private nonisolated(nonsending) func claiming(
+        _ topics: [String], as name: String, _ body: nonisolated(nonsending) () async throws -> Void
+    ) async throws {
+        let wanted = Set(topics.map { Claim(store: ObjectIdentifier(base), name: name, topic: $0) })
+        try await Self.claims.wait { $0.isDisjoint(with: wanted) ? $0.formUnion(wanted) : nil }
+        defer { Self.claims.update { $0.subtract(wanted) } }
+        try await body()
+    }
+}
+
+extension TopicSettings {
+    /// For a job's state. Segments are small, because only closed ones are compacted.
+    static var state: TopicSettings {
+        var settings = TopicSettings.compacted
+        (settings.indexesKeys, settings.segmentBytes) = (true, 64 << 20)
+        return settings
+    }
+}
+
+extension [NewRecord] {
+    /// The records in order, in lists that end once they have `bytes`.
+    func pieces(of bytes: Int) -> [[NewRecord]] {
+        var (pieces, start, size): ([[NewRecord]], Int, Int) = ([], 0, 0)
+        for index in indices {
+            size += self[index].approximateSize
+            if size < bytes { continue }
+            pieces.append(Array(self[start...index]))
+            (start, size) = (index + 1, 0)
+        }
+        if start < count { pieces.append(start == 0 ? self : Array(self[start...])) }
+        return pieces
+    }
+}
+
+extension LogStore {
+    /// Runs blocking calls on the store's threads, and translates their errors.
+    func perform<Success: Sendable>(_ body: @escaping @Sendable () throws -> Success) async throws
+        -> Success
+    {
+        do { return try await disk.run(body) } catch { throw EventLogError.wrapping(error) }
+    }
+
+    /// Writes the records in one transaction, with what `more` adds to it.
+    func commit(_ output: EventOutput, and more: (inout Transaction) throws -> Void) async throws {
+        let topics = try await perform { try output.parts.map { try self.topic($0.topic) } }
+        do {
+            try await transaction { transaction in
+                for (topic, part) in zip(topics, output.parts) {
+                    if let index = part.partition {
+                        try transaction.append(part.records, to: try topic.partition(index))
+                    } else {
+                        try transaction.append(part.records, to: topic)
+                    }
+                }
+                try more(&transaction)
+            }
+        } catch {
+            throw EventLogError.wrapping(error)
+        }
+    }
+}
+
+extension EventLogError {
+    /// Translates a store's error. Others stay as they are.
+    static func wrapping(_ error: any Error) -> any Error {
+        guard let error = error as? LogStoreError else { return error }
+        let isOutcomeUnknown =
+            switch error {
+            case .incomplete, .offline, .io, .closed: true
+            default: false
+            }
+        return EventLogError(
+            kind(of: error), "\(error)", isOutcomeUnknown: isOutcomeUnknown, cause: error)
+    }
+
+    private static func kind(of error: LogStoreError) -> Kind {
+        switch error {
+        case .invalidTopicName, .invalidCursorName, .invalidSettings, .keyRequired: .invalidArgument
+        case .unknownTopic, .partitionOutOfRange: .unknownTopic
+        case .offsetOutOfRange: .offsetOutOfRange
+        case .recordTooLarge, .appendTooLarge: .tooLarge
+        case .storageFull: .storageFull
+        case .belongsToCluster: .denied
+        case .locked: .fenced
+        case .closed: .closed
+        case .incomplete(_, let cause): kind(of: cause)
+        default: .failed
+        }
+    }
+}

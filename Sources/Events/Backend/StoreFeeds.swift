@@ -1,0 +1,141 @@
+internal import LogCore
+internal import Synchronization
+
+/// A store's `RecordFeed`. With a name, it commits before it waits, and at least once a second.
+final class StoreRecordFeed: RecordFeed {
+    private struct State {
+        /// Read, and not yet delivered. They are of one partition.
+        var rest: ArraySlice<LogRecord> = []
+        var done: [Int: Int64] = [:]
+        var committed: [Int: Int64] = [:]
+        var lastCommit = ContinuousClock.now
+    }
+
+    private let reader: StoreReader
+    private let cursor: Cursor?
+    private let state = Mutex(State())
+
+    init(_ store: LogStore, _ request: ReadRequest) async throws {
+        (reader, cursor) = try await store.perform {
+            var cursor: Cursor?
+            let reader = try StoreReader(store, topics: [request.topic], stop: request.stop) {
+                topic in
+                switch request.start {
+                case .offsets(let offsets):
+                    return try offsets
+                        + topic.partitions.dropFirst(offsets.count).map { try $0.startOffset }
+                case .state(let index, let offset):
+                    return Array(repeating: nil, count: index)
+                        + [try offset ?? topic.partition(index).startOffset]
+                case .named(let name, let position):
+                    let named = try store.cursor(named: name)
+                    cursor = named
+                    return try named.begin(in: topic, at: position)
+                }
+            }
+            return (reader, cursor)
+        }
+        let starts = positions
+        state.withLock { ($0.done, $0.committed) = (starts, starts) }
+    }
+
+    var positions: [Int: Int64] {
+        var positions = Dictionary(reader.positions.map { ($0.partition, $1) }) { $1 }
+        if let first = state.withLock({ $0.rest.first }) {
+            positions[first.partition] = first.offset
+        }
+        return positions
+    }
+
+    nonisolated(nonsending) func next(limit: Int?) async throws -> [LogRecord]? {
+        if cursor != nil {
+            markDone(positions)
+            if state.withLock({ $0.lastCommit }) < .now - .seconds(1) { try await commit() }
+        }
+        try Task.checkCancellation()
+        while state.withLock({ $0.rest.isEmpty }) {
+            if let (_, records) = try await reader.pull() {
+                state.withLock { $0.rest = records[...] }
+                break
+            }
+            markDone(positions)
+            try await commit()
+            guard await reader.wait() else { return nil }
+        }
+        return state.withLock { state in
+            let taken = state.rest.prefix(limit ?? .max)
+            state.rest = taken.count == state.rest.count ? [] : state.rest.dropFirst(taken.count)
+            return Array(taken)
+        }
+    }
+
+    func markDone(_ offsets: [Int: Int64]) {
+        state.withLock { $0.done.merge(offsets, uniquingKeysWith: max) }
+    }
+
+    func commit() async throws {
+        guard let cursor else { return }
+        let moved = state.withLock { state in state.done.filter { state.committed[$0] != $1 } }
+        if !moved.isEmpty {
+            try await reader.store.perform { [reader] in
+                try cursor.commit(moved, in: reader.topics[0])
+            }
+        }
+        state.withLock { state in
+            state.committed.merge(moved, uniquingKeysWith: max)
+            state.lastCommit = .now
+        }
+    }
+}
+
+/// A store's `WorkFeed`. It has all partitions, and one epoch.
+struct StoreWorkFeed: WorkFeed {
+    private let reader: StoreReader
+    private let cursor: Cursor
+
+    init(_ store: LogStore, _ topics: [String], name: String) async throws {
+        (reader, cursor) = try await store.perform {
+            let cursor = try store.cursor(named: name)
+            let reader = try StoreReader(store, topics: topics, stop: .cancelled) {
+                try cursor.begin(in: $0, at: .earliest)
+            }
+            return (reader, cursor)
+        }
+    }
+
+    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
+        let before = waits ? reader.positions : nil
+        var pulled = try await reader.pull()
+        if pulled == nil, before == reader.positions {
+            _ = await reader.wait()
+            pulled = try await reader.pull()
+        }
+        return Arrival(epoch: 0, positions: reader.positions, records: pulled.map { [$0] } ?? [])
+    }
+
+    func pause(only places: Set<Place>) { reader.pause(only: places) }
+
+    func ends(of places: [Place]) async throws -> [Place: Int64] {
+        try await reader.store.perform {
+            try reader.topics.reduce(into: [:]) { ends, topic in
+                for (index, end) in try topic.stableEnds().enumerated() {
+                    ends[Place(topic.name, index)] = end
+                }
+            }
+        }
+    }
+
+    func hold(epoch: Int) -> Bool { true }
+    func release() {}
+
+    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+        try await reader.store.commit(output) { transaction in
+            for topic in reader.topics {
+                let own = positions.filter { $0.key.topic == topic.name }
+                try transaction.commit(
+                    cursor, Dictionary(own.map { ($0.partition, $1) }) { $1 }, in: topic)
+            }
+        }
+        return [:]
+    }
+}

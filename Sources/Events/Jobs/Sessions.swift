@@ -1,0 +1,90 @@
+internal import ApusPrimitives
+
+/// The open sessions of one key, earliest first. They are stored as one value.
+///
+/// Bound: sessions are more than the gap apart, and only those within the grace period are open.
+private struct OpenSessions {
+    struct Session {
+        var first: Int64
+        var last: Int64
+        var value: Bytes?
+    }
+
+    /// The time of the key's timer. Its other timers are outdated.
+    var due = Int64.max
+    var all: [Session] = []
+
+    init(_ stored: Bytes?) throws {
+        guard let stored else { return }
+        var reader = ByteReader(stored)
+        due = try reader.readInt64()
+        while reader.remaining > 0 {
+            all.append(
+                Session(
+                    first: try reader.readInt64().asEventTime,
+                    last: try reader.readInt64().asEventTime,
+                    value: try reader.readNullableBytes(compact: false)))
+        }
+    }
+
+    var stored: Bytes? {
+        if all.isEmpty { return nil }
+        var writer = ByteWriter(capacity: all.reduce(8) { $0 + 20 + ($1.value?.count ?? 0) })
+        writer.write(due)
+        for session in all {
+            writer.write(session.first)
+            writer.write(session.last)
+            writer.write(bytes: session.value, compact: false)
+        }
+        return writer.finish()
+    }
+}
+
+/// A session closes when no record that is on time could join it any more.
+extension WindowRules {
+    func addToSession(_ value: Value, for key: Bytes, _ timers: Timers, _ context: JobContext)
+        throws
+    {
+        let (time, gap) = (context.timestamp, shape.size)
+        if time < timers.now - grace { return context.setAside(in: late) }
+        let stateKey = keys(.sessions, nil, key)
+        var sessions = try OpenSessions(try context.state().get(stateKey))
+        let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count
+        let met = sessions.all[start...].prefix { $0.first - gap <= time }
+        // In the order of time: the event lies in or after the first session, or before a later one.
+        var values = try met.map { try codecs.value(stored: $0.value) }
+        values.insert(value, at: met.count { $0.first <= time })
+        let merged = OpenSessions.Session(
+            first: min(met.first?.first ?? time, time), last: max(met.last?.last ?? time, time),
+            value: try codecs.stored(try values.dropFirst().reduce(values[0], combine)))
+        sessions.all.replaceSubrange(met.indices, with: [merged])
+        try store(sessions, at: stateKey, context)
+    }
+
+    func closeSessions(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {
+        var sessions = try OpenSessions(try context.state().get(stateKey))
+        guard sessions.due == due, let first = sessions.all.first else { return }
+        // If the session has grown since the timer was set, this only sets a later one.
+        let isOver = closingTime(of: first) <= due
+        if isOver { sessions.all.removeFirst() }
+        sessions.due = .max
+        try store(sessions, at: stateKey, context)
+        guard isOver else { return }
+        try close(
+            try keys.key(of: stateKey), first.value, start: first.first, end: first.last + 1,
+            context)
+    }
+
+    private func closingTime(of session: OpenSessions.Session) -> Int64 {
+        session.last + shape.size + grace + 1
+    }
+
+    private func store(_ sessions: OpenSessions, at stateKey: Bytes, _ context: JobContext) throws {
+        var sessions = sessions
+        if let due = sessions.all.first.map(closingTime), due < sessions.due {
+            sessions.due = due
+            try context.timers(of: name).add(stateKey, at: due)
+        }
+        try context.state().set(stateKey, to: sessions.stored)
+    }
+}

@@ -1,0 +1,154 @@
+internal import ApusPrimitives
+public import LogCore
+
+/// How event time is cut into windows.
+public struct WindowShape: Sendable, Hashable {
+    /// In milliseconds. A session's gap.
+    let size: Int64
+    /// nil for sessions.
+    let advance: Int64?
+
+    /// Windows of one size that follow each other, beginning in 1970.
+    public static func tumbling(_ size: Duration) -> WindowShape { hopping(size, every: size) }
+
+    /// Windows of one size that overlap: one begins every `advance`. An event can be in up to 1,000.
+    public static func hopping(_ size: Duration, every advance: Duration) -> WindowShape {
+        WindowShape(size: size.wholeMilliseconds, advance: advance.wholeMilliseconds)
+    }
+
+    /// A window for each run of a key's events that are at most `gap` apart.
+    public static func session(gap: Duration) -> WindowShape {
+        WindowShape(size: gap.wholeMilliseconds, advance: nil)
+    }
+
+    var isValid: Bool {
+        guard let advance else { return true }
+        return advance > 0 && advance <= size && size <= 1000 * advance
+    }
+}
+
+/// The final value of one key in one window.
+public struct ClosedWindow<Key, Value> {
+    /// The key.
+    public let key: Key
+    /// All values that were added, combined.
+    public let value: Value
+    /// The window's first millisecond since 1970. For a session, that of its first event.
+    public let start: Int64
+    /// The millisecond after its last one. For a session, after that of its last event.
+    public let end: Int64
+}
+
+extension ClosedWindow: Sendable where Key: Sendable, Value: Sendable {}
+
+/// Values by key and window, from `StreamJob.windows`. `JobContext.add` adds to them.
+public struct JobWindows<Key, Value>: Sendable {
+    let base: WindowRules<Key, Value>
+}
+
+extension StreamJob {
+    /// Declares values by key and window of event time. Each is given to `closed` once, and then deleted.
+    ///
+    /// *Stream time* is the latest timestamp that has been added in a partition. A window closes when
+    /// stream time is `grace` past its end, so the last windows of a quiet partition stay open.
+    ///
+    /// - Parameters:
+    ///   - name: unique in the job. The stored values belong to it.
+    ///   - late: the topic that gets a copy of each record that comes after one of its windows has
+    ///     closed; nil to drop them. It is created if it is missing. With sessions, a record is late if
+    ///     it is more than `grace` before stream time.
+    ///   - combine: makes one value of a window's value and a new one, or of two sessions that meet.
+    public mutating func windows<Key, Value>(
+        _ name: String, _ shape: WindowShape, grace: Duration, late: String?,
+        key: RecordCodec<Key>, value: RecordCodec<Value>,
+        combine: @escaping @Sendable (Value, Value) throws -> Value,
+        closed: @escaping @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+    ) -> JobWindows<Key, Value> {
+        require(
+            shape.isValid,
+            "the windows \(name) must advance by at least 1 ms and a thousandth of their size, "
+                + "and by at most their size")
+        let rules = WindowRules(
+            name: name, keys: declare(name), codecs: Codecs(topic: name, key: key, value: value),
+            shape: shape, grace: grace.wholeMilliseconds, late: late, combine: combine,
+            closed: closed)
+        add(Clocked(name: name, lateTopic: late) { try rules.expire($0, due: $1, $2) })
+        return JobWindows(base: rules)
+    }
+}
+
+extension JobContext {
+    /// Adds a value to the key's windows that hold the event's `timestamp`.
+    public func add<Key, Value>(_ value: Value, for key: Key, to windows: JobWindows<Key, Value>)
+        throws
+    {
+        try windows.base.add(value, for: key, self)
+    }
+}
+
+/// Adds to windows and closes them. Each stored window has a timer.
+final class WindowRules<Key, Value>: Sendable {
+    let name: String
+    let keys: StateKey
+    let codecs: Codecs<Key, Value>
+    let shape: WindowShape
+    let grace: Int64
+    let late: String?
+    let combine: @Sendable (Value, Value) throws -> Value
+    let closed: @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+
+    init(
+        name: String, keys: StateKey, codecs: Codecs<Key, Value>, shape: WindowShape, grace: Int64,
+        late: String?, combine: @escaping @Sendable (Value, Value) throws -> Value,
+        closed: @escaping @Sendable (ClosedWindow<Key, Value>, JobContext) throws -> Void
+    ) {
+        (self.name, self.keys, self.codecs, self.shape) = (name, keys, codecs, shape)
+        (self.grace, self.late, self.combine, self.closed) = (grace, late, combine, closed)
+    }
+
+    func add(_ value: Value, for key: Key, _ context: JobContext) throws {
+        let (timers, time) = (try context.timers(of: name), context.timestamp)
+        let key = try codecs.required(key: key)
+        timers.advance(to: time)
+        guard let advance = shape.advance else {
+            return try addToSession(value, for: key, timers, context)
+        }
+        var start = time - time % advance
+        while start + shape.size > time, start >= 0 {
+            let due = start + shape.size + grace
+            if due <= timers.now { return context.setAside(in: late) }
+            let (stateKey, state) = (keys(.window, start, key), try context.state())
+            var isNew = false
+            try state.update(stateKey) { old in
+                isNew = old == nil
+                return try codecs.stored(isNew ? value : combine(codecs.value(stored: old), value))
+            }
+            if isNew { try timers.add(stateKey, at: due) }
+            start -= advance
+        }
+    }
+
+    func expire(_ stateKey: Bytes, due: Int64, _ context: JobContext) throws {
+        if shape.advance == nil { return try closeSessions(stateKey, due: due, context) }
+        let state = try context.state()
+        guard let value = try state.get(stateKey) else { return }
+        try state.set(stateKey, to: nil)
+        let (number, key) = try keys.parts(of: stateKey)
+        let start = number.asEventTime
+        try close(key, value, start: start, end: start + shape.size, context)
+    }
+
+    func close(_ key: Bytes, _ value: Bytes?, start: Int64, end: Int64, _ context: JobContext)
+        throws
+    {
+        let record = LogRecord(
+            partition: context.share?.number ?? 0, offset: -1, timestamp: end - 1,
+            key: RecordBytes(key), value: value.map { RecordBytes($0) })
+        context.begin(record, of: name)
+        try closed(
+            ClosedWindow(
+                key: try codecs.key(of: record), value: try codecs.value(stored: value),
+                start: start,
+                end: end), context)
+    }
+}

@@ -1,0 +1,132 @@
+internal import ApusPrimitives
+
+/// The stream time of one window or join in one partition, and the keys that are due at later times.
+///
+/// The state can only be read by key, so timers are stored in numbered pages. Memory holds each page's
+/// earliest time, and the pages in use. Numbers of empty pages are used again.
+///
+/// Invariant: `earliest` has an element with the first time of every page that is not empty. It may
+/// have outdated elements too.
+final class Timers {
+    private struct Timer {
+        let time: Int64
+        let key: Bytes
+    }
+
+    private static let pageTimers = 128
+    private static let pageBytes = 32 << 10
+
+    private let state: PartitionState
+    private let keys: StateKey
+    /// The latest event time so far.
+    private(set) var now: Int64 = 0
+    private var isChanged = false
+    /// The first time of each page; nil if it is empty.
+    private var firstTimes: [Int64?] = []
+    private var earliest = MinHeap<Timed>()
+    /// Empty pages, except `filling`.
+    private var free = MinHeap<Int>()
+    private var filling = 0
+    private var fillingBytes = 0
+    /// The pages that have changed since `save`, each sorted by time.
+    private var open: [Int: [Timer]] = [:]
+
+    init(_ keys: StateKey, in state: PartitionState) throws {
+        (self.keys, self.state) = (keys, state)
+        var count: Int64 = 1
+        if var clock = try state.get(keys(.clock)).map({ ByteReader($0) }) {
+            (now, count) = (try clock.readInt64().asEventTime, try clock.readInt64())
+            filling = Int(clamping: try clock.readInt64())
+        }
+        guard count <= Int32.max, filling >= 0, filling < count else {
+            throw EventLogError(.decodingFailed, "the timers of a job's state are damaged")
+        }
+        for number in 0..<Int(count) {
+            let timers = try load(number)
+            firstTimes.append(nil)
+            setFirstTime(of: number, to: timers.first?.time)
+            if number == filling { fillingBytes = timers.reduce(0) { $0 + $1.key.count } }
+            state.trim()
+        }
+    }
+
+    /// Whether the stream time has reached a timer. It may be true of one that is gone.
+    var mayBeDue: Bool { earliest.min.map { $0.time <= now } ?? false }
+
+    func advance(to time: Int64) {
+        if time > now { (now, isChanged) = (time, true) }
+    }
+
+    func add(_ key: Bytes, at time: Int64) throws {
+        var timers = try take(filling)
+        if timers.count >= Self.pageTimers || (fillingBytes >= Self.pageBytes && !timers.isEmpty) {
+            open[filling] = timers
+            (filling, fillingBytes, timers) = (free.min ?? firstTimes.count, 0, [])
+            free.removeMin()
+            if filling == firstTimes.count { firstTimes.append(nil) }
+        }
+        let place = (timers.lastIndex { $0.time <= time } ?? -1) + 1
+        timers.insert(Timer(time: time, key: key), at: place)
+        (open[filling], isChanged) = (timers, true)
+        fillingBytes += key.count
+        setFirstTime(of: filling, to: timers[0].time)
+    }
+
+    /// Removes the earliest timer if the stream time has reached it.
+    func takeDue() throws -> (time: Int64, key: Bytes)? {
+        while let next = earliest.min, next.time <= now {
+            guard firstTimes[next.number] == next.time else {
+                earliest.removeMin()
+                continue
+            }
+            var timers = try take(next.number)
+            let timer = timers.isEmpty ? nil : timers.removeFirst()
+            open[next.number] = timers
+            setFirstTime(of: next.number, to: timers.first?.time)
+            guard let timer else { continue }
+            if next.number == filling { fillingBytes -= timer.key.count }
+            return (timer.time, timer.key)
+        }
+        return nil
+    }
+
+    /// Puts its changes into the state.
+    func save() throws {
+        for (number, timers) in open {
+            var writer = ByteWriter(capacity: timers.reduce(0) { $0 + 12 + $1.key.count })
+            for timer in timers {
+                writer.write(timer.time)
+                writer.write(bytes: timer.key, compact: false)
+            }
+            try state.set(
+                keys(.timerPage, Int64(number)), to: timers.isEmpty ? nil : writer.finish())
+        }
+        open = [:]
+        guard isChanged else { return }
+        try state.set(
+            keys(.clock), to: Bytes(numbers: now, Int64(firstTimes.count), Int64(filling)))
+        isChanged = false
+    }
+
+    private func setFirstTime(of number: Int, to time: Int64?) {
+        if let time, time != firstTimes[number] {
+            earliest.insert(Timed(time: time, number: number))
+        }
+        if time == nil, number != filling { free.insert(number) }
+        firstTimes[number] = time
+    }
+
+    private func take(_ number: Int) throws -> [Timer] {
+        try open.removeValue(forKey: number) ?? load(number)
+    }
+
+    private func load(_ number: Int) throws -> [Timer] {
+        var reader = ByteReader(try state.get(keys(.timerPage, Int64(number))) ?? .empty)
+        var timers: [Timer] = []
+        while reader.remaining > 0 {
+            timers.append(
+                Timer(time: try reader.readInt64(), key: try reader.readBytes(compact: false)))
+        }
+        return timers
+    }
+}

@@ -1,0 +1,58 @@
+/// Why an `EventLog` could not do something, and whether it may have happened all the same.
+///
+///     catch let error as EventLogError where error.kind == .storageFull { … }
+public struct EventLogError: Error, CustomStringConvertible {
+    /// The sort of an error. Later releases add kinds, so a `switch` needs a `default`.
+    public struct Kind: Sendable, Hashable, CustomStringConvertible {
+        /// The name of the kind, such as `unknownTopic`.
+        public let description: String
+
+        /// A name, a number or a setting is not valid, or a compacted topic got no key.
+        public static let invalidArgument = Kind(description: "invalidArgument")
+        /// The topic does not exist, or it was deleted while it was being read.
+        public static let unknownTopic = Kind(description: "unknownTopic")
+        /// The inputs of a job, or its inputs and its state, have different numbers of partitions.
+        public static let partitionsDiffer = Kind(description: "partitionsDiffer")
+        /// The next record to read is gone, usually because retention has deleted it.
+        public static let offsetOutOfRange = Kind(description: "offsetOutOfRange")
+        /// A record, or what a store's transaction writes to one partition, is too large.
+        public static let tooLarge = Kind(description: "tooLarge")
+        /// A codec could not encode a key or a value.
+        public static let encodingFailed = Kind(description: "encodingFailed")
+        /// A codec could not decode a key or a value.
+        public static let decodingFailed = Kind(description: "decodingFailed")
+        /// A disk of this process is full.
+        public static let storageFull = Kind(description: "storageFull")
+        /// The cluster could not be reached, or did not do it in time. A later call may succeed.
+        public static let unavailable = Kind(description: "unavailable")
+        /// The login or the operation is not allowed.
+        public static let denied = Kind(description: "denied")
+        /// Another instance has taken over this one's name, partitions or directory.
+        public static let fenced = Kind(description: "fenced")
+        /// The store, the node or the client has been closed.
+        public static let closed = Kind(description: "closed")
+        /// Any other failure. `cause` says which.
+        public static let failed = Kind(description: "failed")
+    }
+
+    /// The sort of the error.
+    public let kind: Kind
+    /// What went wrong and where.
+    public let message: String
+    /// Whether records may have been written. If this is false, none was.
+    public package(set) var isOutcomeUnknown: Bool
+    /// The `LogStoreError`, `KafkaError` or `CodecError` that led to this error.
+    public let cause: (any Error)?
+
+    package init(
+        _ kind: Kind, _ message: String, isOutcomeUnknown: Bool = false, cause: (any Error)? = nil
+    ) {
+        (self.kind, self.message) = (kind, message)
+        (self.isOutcomeUnknown, self.cause) = (isOutcomeUnknown, cause)
+    }
+
+    /// The message, and a note if the outcome is unknown.
+    public var description: String {
+        isOutcomeUnknown ? "\(message); the outcome is unknown" : message
+    }
+}

@@ -1,0 +1,116 @@
+internal import ApusPrimitives
+public import LogCore
+
+/// Collects records in memory. The call that lent it writes them when its closure has returned.
+public struct EventOutput: Sendable {
+    /// Records for one topic, in order.
+    package struct Part: Sendable {
+        package let topic: String
+        /// nil leaves the choice to each record's key.
+        package let partition: Int?
+        package var records: [NewRecord]
+    }
+
+    package private(set) var parts: [Part] = []
+    /// An estimate of the records' size.
+    private(set) var bytes = 0
+    private var arena = Arena()
+
+    /// Adds a record. Records with the same key go to the same partition, and keep their order.
+    ///
+    /// - Parameter timestamp: milliseconds since 1970, or nil for now.
+    /// - Throws: `encodingFailed`.
+    public mutating func append<Key, Value>(
+        _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
+        headers: [LogHeader] = [], timestamp: Int64? = nil
+    ) throws {
+        if !isKnownUniquelyReferenced(&arena) { arena = Arena() }
+        let codecs = topic.codecs
+        var record = NewRecord(nil, headers: headers, timestamp: timestamp)
+        do {
+            if let key { record.key = try arena.encode(key, with: codecs.key) }
+            record.value = try arena.encode(value, with: codecs.value)
+        } catch {
+            throw EventLogError(
+                .encodingFailed, "a record for \(topic.name): \(error)", cause: error)
+        }
+        append(record, to: topic.name)
+    }
+
+    mutating func append(_ record: NewRecord, to topic: String) {
+        bytes += record.approximateSize
+        if let index = parts.lastIndex(where: { $0.partition == nil && $0.topic == topic }) {
+            parts[index].records.append(record)
+        } else {
+            parts.append(Part(topic: topic, partition: nil, records: [record]))
+        }
+    }
+
+    mutating func append(_ records: [NewRecord], to place: Place) {
+        parts.append(Part(topic: place.topic, partition: place.partition, records: records))
+    }
+}
+
+/// Gives many small keys and values one allocation.
+///
+/// It is safe to send: an `EventOutput` writes to it only while no copy shares it, and bytes that it has
+/// handed out never change.
+private final class Arena: @unchecked Sendable {
+    private var storage: ByteStorage?
+    private var used = 0
+
+    func encode<Value>(_ value: Value, with codec: RecordCodec<Value>) throws -> RecordBytes? {
+        var encoded: RecordBytes?
+        try unsafe codec.write(value) { source in
+            if let source = unsafe source { encoded = unsafe RecordBytes(copy(source)) }
+        }
+        return encoded
+    }
+
+    private func copy(_ source: UnsafeRawBufferPointer) -> Bytes {
+        if source.count > 4096 { return unsafe Bytes(copying: source) }
+        let block: ByteStorage
+        if let storage, used + source.count <= storage.capacity {
+            block = storage
+        } else {
+            let capacity = min(2 * (storage?.capacity ?? 128), 64 << 10)
+            block = ByteStorage(capacity: max(capacity, source.count))
+            (storage, used) = (block, 0)
+        }
+        let range = used..<used + source.count
+        unsafe UnsafeMutableRawBufferPointer(rebasing: block.unsafeMutable[range]).copyMemory(
+            from: source)
+        used = range.upperBound
+        return block.bytes(range)
+    }
+}
+
+extension NewRecord {
+    var approximateSize: Int {
+        headers.reduce(32 + (key?.count ?? 0) + (value?.count ?? 0)) {
+            $0 + 8 + $1.name.utf8.count + ($1.value?.count ?? 0)
+        }
+    }
+
+    /// The record's copy for a topic of dead letters, with the headers of Spring for Apache Kafka
+    /// that the client writes too.
+    init(deadLetter record: LogRecord, of topic: String, group: String, error: any Error) {
+        func number(_ value: some FixedWidthInteger & SendableMetatype) -> RecordBytes? {
+            try? RecordCodec.integer.recordBytes(of: value)
+        }
+        let facts: KeyValuePairs<String, RecordBytes?> = [
+            "original-topic": RecordBytes(topic),
+            "original-partition": number(Int32(clamping: record.partition)),
+            "original-offset": number(record.offset),
+            "original-timestamp": number(record.timestamp),
+            "original-consumer-group": RecordBytes(group),
+            "exception-fqcn": RecordBytes(String(reflecting: type(of: error))),
+            "exception-message": RecordBytes("\(error)".utf8.prefix(1024)),
+        ]
+        let prefix = "kafka_dlt-"
+        self.init(
+            record.value, key: record.key,
+            headers: record.headers.filter { !$0.name.hasPrefix(prefix) }
+                + facts.map { LogHeader(prefix + $0.key, $0.value) })
+    }
+}

@@ -1,0 +1,97 @@
+// Whoever imports this module sees the store, its bytes and headers, and the codecs too.
+@_exported public import LogCore
+
+/// A topic's name, with the types and codecs of its keys and values. It fits any `EventLog`.
+///
+///     let prices = EventTopic<String, Int64>("prices", key: .utf8, value: .integer)
+public struct EventTopic<Key, Value>: Sendable {
+    /// The topic's name.
+    public let name: String
+    let codecs: Codecs<Key, Value>
+
+    /// Creates the description. `EventLog.ensure` creates the topic.
+    public init(_ name: String, key: RecordCodec<Key>, value: RecordCodec<Value>) {
+        self.name = name
+        codecs = Codecs(topic: name, key: key, value: value)
+    }
+}
+
+/// Which records a topic keeps.
+public struct Retention: Sendable, Hashable {
+    /// nil for no limit.
+    package let age: Duration?
+    package let isCompacted: Bool
+
+    /// All of them.
+    public static let forever = Retention(age: nil, isCompacted: false)
+    /// At least the newest record of each key. A record without a value deletes its key.
+    public static let newestPerKey = Retention(age: nil, isCompacted: true)
+
+    /// At least those whose timestamps are at most this old.
+    public static func last(_ age: Duration) -> Retention {
+        Retention(age: age, isCompacted: false)
+    }
+}
+
+/// When a reader or a job returns.
+public struct StopPoint: Sendable, Hashable {
+    package let isAtEnd: Bool
+
+    /// It waits for new records until its task is cancelled.
+    public static let cancelled = StopPoint(isAtEnd: false)
+    /// At the end that its partitions have when it begins to read them.
+    public static let end = StopPoint(isAtEnd: true)
+}
+
+/// Encodes and decodes for one topic, with errors that say where. A class, so that an event holds
+/// one reference.
+final class Codecs<Key, Value>: Sendable {
+    let topic: String
+    let key: RecordCodec<Key>
+    let value: RecordCodec<Value>
+
+    init(topic: String, key: RecordCodec<Key>, value: RecordCodec<Value>) {
+        (self.topic, self.key, self.value) = (topic, key, value)
+    }
+
+    func encode(key: Key) throws -> RecordBytes? {
+        do { return try self.key.recordBytes(of: key) } catch {
+            throw EventLogError(.encodingFailed, "a key for \(topic): \(error)", cause: error)
+        }
+    }
+
+    func encode(value: Value) throws -> RecordBytes? {
+        do { return try self.value.recordBytes(of: value) } catch {
+            throw EventLogError(.encodingFailed, "a value for \(topic): \(error)", cause: error)
+        }
+    }
+
+    func key(of record: LogRecord) throws -> Key {
+        do { return try key.value(of: record.key) } catch {
+            throw undecodable("key", of: record, error)
+        }
+    }
+
+    func value(of record: LogRecord) throws -> Value {
+        do { return try value.value(of: record.value) } catch {
+            throw undecodable("value", of: record, error)
+        }
+    }
+
+    /// Decodes a value that a job has stored.
+    func value(stored bytes: RecordBytes?) throws -> Value {
+        do { return try value.value(of: bytes) } catch {
+            throw EventLogError(
+                .decodingFailed, "a value in the state \(topic): \(error)", cause: error)
+        }
+    }
+
+    private func undecodable(_ part: String, of record: LogRecord, _ error: any Error)
+        -> EventLogError
+    {
+        EventLogError(
+            .decodingFailed,
+            "the \(part) at offset \(record.offset) of \(topic)-\(record.partition): \(error)",
+            cause: error)
+    }
+}

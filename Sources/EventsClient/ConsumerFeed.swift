@@ -1,0 +1,128 @@
+internal import ApusClient
+internal import ApusEvents
+internal import LogCore
+
+/// A `RecordFeed` on one of the client's consumers.
+struct ConsumerFeed: RecordFeed {
+    private let records: RawRecords
+    private let topic: String
+    private let isNamed: Bool
+    private let failure: Watched<EventLogError?>
+
+    static nonisolated(nonsending) func lend(
+        _ request: ReadRequest, of backend: KafkaBackend,
+        _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
+    ) async throws {
+        let plan = try await ReadPlan(request, backend)
+        let (kafka, topic) = (try backend.session.kafka, KafkaTopic(request.topic))
+        let failure = Watched<EventLogError?>(nil)
+        let hooks = ConsumerHooks(dataLost: { loss in failure.update { $0 = EventLogError(loss) } })
+        func feed(_ records: RawRecords) -> ConsumerFeed {
+            ConsumerFeed(
+                records: records, topic: topic.name, isNamed: plan.group != nil, failure: failure)
+        }
+        try await translating {
+            if let group = plan.group {
+                try await kafka.consume(
+                    topic, group: group, until: plan.end, settings: plan.settings, hooks: hooks
+                ) { records in try await untranslated { try await body(feed(records)) } }
+            } else if request.stop.isAtEnd {
+                try await kafka.read(
+                    plan.starts, key: topic.key, value: topic.value, until: plan.end,
+                    settings: plan.settings, hooks: hooks
+                ) { records in try await untranslated { try await body(feed(records)) } }
+            } else {
+                // The whole topic, so that partitions that are added later are read too.
+                try await kafka.read(topic, settings: plan.settings, hooks: hooks) { records in
+                    for (partition, start) in plan.starts where start != .earliest {
+                        try records.consumer.seek(partition, to: start)
+                    }
+                    try await untranslated { try await body(feed(records)) }
+                }
+            }
+        }
+    }
+
+    var positions: [Int: Int64] {
+        Dictionary(records.consumer.positions.map { (Int($0.partition), $1.offset) }) { $1 }
+    }
+
+    nonisolated(nonsending) func next(limit: Int?) async throws -> [LogRecord]? {
+        if let failure = failure.value { throw failure }
+        if isNamed { records.consumer.markDone(records.consumer.positions) }
+        // With a time limit, so that a loss is thrown even if no record follows it.
+        let batch = try await translating {
+            try await records.nextBatch(within: .seconds(1), limit: limit)
+        }
+        if let failure = failure.value { throw failure }
+        guard let runs = batch?.logRecords else { return nil }
+        return runs.count == 1 ? runs[0].records : runs.flatMap(\.records)
+    }
+
+    func markDone(_ offsets: [Int: Int64]) {
+        guard isNamed else { return }
+        let places = Dictionary(offsets.map { (Place(topic, $0), $1) }) { $1 }
+        records.consumer.markDone(records.consumer.positions.moved(to: places))
+    }
+
+    func commit() async throws {
+        if isNamed { try await translating { try await records.commit() } }
+    }
+}
+
+/// A `ReadRequest` in the client's terms.
+private struct ReadPlan {
+    var group: String?
+    var starts: [KafkaPartition: ReadStart] = [:]
+    var end = ReadEnd.never
+    var settings: ConsumerSettings
+
+    init(_ request: ReadRequest, _ backend: KafkaBackend) async throws {
+        let session = try backend.session
+        settings = session.consumerSettings
+        var places = try await session.places(of: request.topic)
+        var ends: [Place: Int64]?
+        switch request.start {
+        case .offsets(let offsets):
+            for (number, place) in places.enumerated() {
+                starts[KafkaPartition(place)] =
+                    number < offsets.count ? .offset(offsets[number]) : .earliest
+            }
+        case .state(let number, let offset):
+            let place = Place(request.topic, number)
+            places = [place]
+            ends = try await session.ends(of: places, waitsForTransactions: true)
+            guard offset ?? 0 <= ends?[place] ?? 0 else {
+                throw EventLogError(
+                    .offsetOutOfRange, "\(request.topic) ends before its local copy")
+            }
+            starts[KafkaPartition(place)] = offset.map(ReadStart.offset) ?? .earliest
+        case .named(let name, let start):
+            (group, settings.commitMode) = (name, .marked)
+            settings.start = try await Self.store(start, for: name, in: request.topic, backend)
+        }
+        guard request.stop.isAtEnd else { return }
+        if ends == nil { ends = try await session.ends(of: places) }
+        end = .offsets(Dictionary((ends ?? [:]).map { (KafkaPartition($0), $1) }) { $1 })
+        // The last fetch of each partition would wait for records that nobody wants.
+        settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(50))
+    }
+
+    /// Gives a new name its positions, and returns where partitions without one begin.
+    private static func store(
+        _ start: ReadPosition, for name: String, in topic: String, _ backend: KafkaBackend
+    ) async throws -> ReadStart {
+        if start == .earliest { return .earliest }
+        if case .offset = start { return ReadStart(start) }
+        // A partition without a position was added after the name had begun.
+        guard try await backend.positions(of: name, in: topic).isEmpty else { return .earliest }
+        let offsets = try await backend.offsets(of: topic, at: start)
+        do {
+            try await backend.setPositions(of: name, in: topic, to: offsets)
+            return .earliest
+        } catch let error as EventLogError where error.kind == .failed {
+            // The group has members. They have stored the positions, unless they read other topics.
+            return ReadStart(start)
+        }
+    }
+}

@@ -1,0 +1,109 @@
+internal import ApusClient
+internal import ApusEvents
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusWireProtocol
+internal import LogCore
+
+typealias RawRecords = ConsumerRecords<KafkaBytes?, KafkaBytes?>
+
+extension KafkaPartition {
+    init(_ place: Place) { self.init(place.topic, Int32(clamping: place.partition)) }
+
+    var place: Place { Place(topic, Int(partition)) }
+}
+
+extension ReadStart {
+    init(_ position: ReadPosition) {
+        switch position {
+        case .earliest: self = .earliest
+        case .latest: self = .latest
+        case .offset(let offset): self = .offset(offset)
+        case .time(let time): self = .timestamp(time)
+        }
+    }
+}
+
+extension ProducerRecord {
+    init(_ record: NewRecord, of part: EventOutput.Part) {
+        self.init(
+            topic: part.topic, key: record.key.map { KafkaBytes($0.bytes) },
+            value: record.value.map { KafkaBytes($0.bytes) },
+            headers: record.headers.map {
+                KafkaHeader($0.name, $0.value.map { KafkaBytes($0.bytes) })
+            },
+            partition: part.partition.map { Int32(clamping: $0) }, timestamp: record.timestamp)
+    }
+}
+
+extension ConsumerBatch {
+    /// Each list is of one partition.
+    var logRecords: [(place: Place, records: [LogRecord])] {
+        runs { LogRecord($0, in: $1, partition: $2) }.map { ($0.place, $1) }
+    }
+}
+
+extension [KafkaPartition: GroupOffset] {
+    /// A consumer's positions, moved to these offsets. They still belong to the topics that were read.
+    func moved(to offsets: [Place: Int64]) -> [KafkaPartition: GroupOffset] {
+        offsets.reduce(into: [:]) { result, next in
+            let partition = KafkaPartition(next.key)
+            var position = self[partition] ?? GroupOffset(next.value)
+            if position.offset != next.value {
+                (position.offset, position.leaderEpoch) = (next.value, nil)
+            }
+            result[partition] = position
+        }
+    }
+}
+
+extension EventLogError {
+    /// Translates a client's error. Others stay as they are.
+    static func translating(_ error: any Error) -> any Error {
+        if let own = error as? OwnError { return own.base }
+        guard let error = error as? KafkaError else { return error }
+        let kind: Kind =
+            switch error.kind {
+            case .invalidSettings, .invalidArgument: .invalidArgument
+            case .rejected where invalidArgumentCodes.contains(error.code ?? 0): .invalidArgument
+            case .unknownTopic: .unknownTopic
+            case .offsetOutOfRange: .offsetOutOfRange
+            case .recordTooLarge: .tooLarge
+            case .unreachable, .timedOut, .bufferFull: .unavailable
+            case .authenticationFailed, .authorizationFailed: .denied
+            case .fenced, .notAssigned: .fenced
+            case .closed: .closed
+            default: .failed
+            }
+        if error.kind == .cancelled { return CancellationError() }
+        return EventLogError(
+            kind, error.message, isOutcomeUnknown: error.isOutcomeUnknown, cause: error)
+    }
+
+    private static let invalidArgumentCodes = [
+        ErrorCode.invalidTopicException, .invalidPartitions, .invalidConfig, .invalidRecord,
+        .invalidTimestamp,
+    ].map(\.rawValue)
+
+    /// A store's reader throws in these cases, where a consumer would go on.
+    init(_ loss: DataLoss) {
+        self.init(
+            loss.kind == .topicRecreated ? .unknownTopic : .offsetOutOfRange,
+            "cannot read \(loss.partition) at offset \(loss.offset): \(loss.kind)")
+    }
+}
+
+nonisolated(nonsending) func translating<Success>(
+    _ body: nonisolated(nonsending) () async throws -> Success
+) async throws -> Success {
+    do { return try await body() } catch { throw EventLogError.translating(error) }
+}
+
+/// Carries an error of the program's own closure through `translating`, which leaves it as it is.
+private struct OwnError: Error { let base: any Error }
+
+nonisolated(nonsending) func untranslated(_ body: nonisolated(nonsending) () async throws -> Void)
+    async throws
+{
+    do { try await body() } catch { throw OwnError(base: error) }
+}

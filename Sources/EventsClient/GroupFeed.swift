@@ -1,0 +1,158 @@
+internal import ApusClient
+internal import ApusEvents
+internal import LogCore
+
+/// A `WorkFeed` on a member of a group.
+///
+/// The member uses the classic protocol with the range assignor. So equal partition numbers of all topics
+/// meet in one member, and they all move at once. Each rebalance and each failed commit ends the epoch.
+struct GroupFeed: WorkFeed {
+    private struct State: Sendable {
+        var epoch = 0
+        var isAssigned = false
+        var isHeld = false
+        var paused: Set<Place> = []
+        var delivered: [KafkaPartition: GroupOffset] = [:]
+        var failure: EventLogError?
+        /// Commits that the cluster has refused since the last that it took.
+        var refusals = 0
+        var id: TransactionID
+    }
+
+    /// So many refusals in a row are not those of a rebalance.
+    private static let refusalLimit = 10
+
+    private let records: RawRecords
+    private let session: Session
+    private let name: String
+    private let instance: String?
+    private let state: Watched<State>
+
+    static nonisolated(nonsending) func lend(
+        on topics: [String], as name: String, instance: String?, _ session: Session,
+        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
+    ) async throws {
+        let state = Watched(
+            State(id: try await TransactionID(for: name, instance: instance, session)))
+        defer { state.value.id.release() }
+        // Aborts what a predecessor has left open. Until then the group's offsets cannot be read.
+        try await translating {
+            try await session.kafka.transaction(id: state.value.id.text) { _ in }
+        }
+        var settings = session.consumerSettings
+        (settings.groupProtocol, settings.assignors) = (.classic, [.range])
+        (settings.commitMode, settings.instanceID) = (.manual, instance)
+        // A partition that is resumed waits for the fetch that is under way.
+        settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
+        let codec = RecordCodec<KafkaBytes?>.bytes
+        try await translating {
+            try await session.kafka.consume(
+                .topics(topics), key: codec, value: codec, group: name, settings: settings,
+                hooks: hooks(state)
+            ) { records in
+                let feed = GroupFeed(
+                    records: records, session: session, name: name, instance: instance, state: state
+                )
+                try await untranslated { try await body(feed) }
+            }
+        }
+    }
+
+    private static func hooks(_ state: Watched<State>) -> ConsumerHooks {
+        let giveUp: ConsumerHooks.Rebalance = { _ in
+            state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
+            // The member must not join again before its round has ended: the round would commit in the
+            // new generation. A new task, because the wait must not be cancelled.
+            _ = try? await Task { try await state.wait { $0.isHeld ? nil : () } }.value
+        }
+        return ConsumerHooks(
+            assigned: { _ in
+                state.update { ($0.epoch, $0.isAssigned, $0.paused) = ($0.epoch + 1, true, []) }
+            }, revoked: giveUp, lost: giveUp,
+            dataLost: { loss in state.update { $0.failure = EventLogError(loss) } })
+    }
+
+    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
+        // With a time limit, because positions pass markers without waking anybody.
+        let batch = try await translating {
+            try await records.nextBatch(within: waits ? .milliseconds(100) : .zero, limit: 1000)
+        }
+        // While the loop holds records, no new assignment begins. So they are of this epoch, or the
+        // partitions have been lost.
+        let before = state.value
+        if let failure = before.failure { throw failure }
+        let (owned, known) = (records.consumer.assignment, records.consumer.positions)
+        let isComplete =
+            before.isAssigned && owned.count == known.count && state.value.epoch == before.epoch
+        state.update { $0.delivered = known }
+        return Arrival(
+            epoch: before.epoch,
+            positions: isComplete ? Dictionary(known.map { ($0.place, $1.offset) }) { $1 } : nil,
+            records: batch?.logRecords ?? [])
+    }
+
+    func pause(only places: Set<Place>) {
+        let before = state.update { exchange(&$0.paused, with: places) }
+        if before == places { return }
+        records.consumer.pause(places.map(KafkaPartition.init))
+        records.consumer.resume(before.subtracting(places).map(KafkaPartition.init))
+    }
+
+    func ends(of places: [Place]) async throws -> [Place: Int64] {
+        try await session.ends(of: places)
+    }
+
+    func hold(epoch: Int) -> Bool {
+        state.update { state in
+            state.isHeld = state.isAssigned && state.epoch == epoch
+            return state.isHeld
+        }
+    }
+
+    func release() { state.update { $0.isHeld = false } }
+
+    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+        let consumer = records.consumer
+        do {
+            let ends = try await session.commit(output, as: state.value.id) { transaction in
+                guard let member = consumer.groupMetadata else {
+                    throw KafkaError(.notAssigned, "the member has lost its partitions")
+                }
+                try await transaction.commit(state.value.delivered.moved(to: positions), as: member)
+            }
+            state.update { $0.refusals = 0 }
+            return ends
+        } catch {
+            try await recover(from: error)
+            return nil
+        }
+    }
+
+    /// Goes back to the committed offsets, or throws if the error will not pass.
+    private func recover(from cause: any Error) async throws {
+        guard let error = EventLogError.translating(cause) as? EventLogError else {
+            throw EventLogError.translating(cause)
+        }
+        let refusals = state.update { state in
+            if error.kind != .unavailable { state.refusals += 1 }
+            return state.refusals
+        }
+        guard [.unavailable, .fenced, .failed].contains(error.kind), refusals < Self.refusalLimit
+        else { throw error }
+        session.kafka.report(.transactionAborted, "\(name) reads its records again: \(error)")
+        try await Task.sleep(for: .milliseconds(100 * max(refusals, 1)))
+        // Completes the transaction, so that the group's offsets can be read without waiting for its
+        // timeout. An id is also fenced by that timeout; the group fences a member that was replaced.
+        let id = state.value.id
+        do { try await session.kafka.transaction(id: id.text) { _ in } } catch {
+            if (error as? KafkaError)?.kind == .fenced {
+                let fresh = try await TransactionID(for: name, instance: instance, session)
+                id.retire()
+                id.release()
+                state.update { $0.id = fresh }
+            }
+        }
+        records.consumer.seekToCommitted()
+        state.update { $0.epoch += 1 }
+    }
+}

@@ -1,0 +1,146 @@
+// Whoever imports this module sees the client and the log's own types too.
+@_exported public import ApusClient
+@_exported public import ApusEvents
+internal import ApusPrimitives
+internal import ApusWireProtocol
+package import LogCore
+
+extension Kafka {
+    /// This client's cluster as an `EventLog`, which uses the client's settings and ends with it.
+    public var log: EventLog { EventLog(KafkaBackend(.success(self))) }
+}
+
+/// An `EventLog` on a client: a name is a consumer group.
+package struct KafkaBackend: EventBackend {
+    private let client: Result<Kafka, EventLogError>
+    /// A node, which would stop if nothing referred to it.
+    private let owner: (any Sendable)?
+
+    /// - Parameter client: or the error that every call throws.
+    package init(_ client: Result<Kafka, EventLogError>, owner: (any Sendable)? = nil) {
+        (self.client, self.owner) = (client, owner)
+    }
+
+    package var store: LogStore? { nil }
+
+    var session: Session { get throws { try Session(try client.get()) } }
+
+    package func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool)
+        async throws
+    {
+        // First, because a program that may not create topics may still use those that exist.
+        do { return try await session.require(topic, asksAgain: true) } catch let error
+            as EventLogError
+            where error.kind == .unknownTopic
+        {}
+        // Each is stated, because the cluster's defaults delete records.
+        var settings = [
+            "cleanup.policy": keeping.isCompacted ? "compact" : "delete",
+            "retention.ms": "\(keeping.age?.wholeMilliseconds ?? -1)", "retention.bytes": "-1",
+        ]
+        if keeping.isCompacted { settings["delete.retention.ms"] = "86400000" }
+        if isState { settings["segment.bytes"] = "\(64 << 20)" }
+        let session = try session
+        let deadline =
+            ContinuousClock.now + min(session.kafka.settings.operationTimeout, .seconds(3600))
+        while true {
+            do {
+                try await session.kafka.admin.createTopic(
+                    topic, partitions: Int32(partitions), settings: settings)
+                break
+            } catch let error as KafkaError {
+                if error.kind == .topicExists { break }
+                // Nodes that start together may not all have joined yet.
+                guard error.code == ErrorCode.invalidReplicationFactor.rawValue, .now < deadline
+                else {
+                    throw EventLogError.translating(error)
+                }
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+        session.memory.update { _ = $0.existing.insert(topic) }
+    }
+
+    package func describe(_ topic: String) async throws -> TopicFacts {
+        try await session.describe(topic)
+    }
+
+    package func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64] {
+        let session = try session
+        let places = try await session.places(of: topic)
+        let ends = try await session.ends(of: places)
+        if position == .latest { return places.map { ends[$0] ?? 0 } }
+        let found = try await translating {
+            try await session.kafka.admin.offsets(of: topic, at: ReadStart(position))
+        }
+        return places.map { place in
+            let offset = found[KafkaPartition(place)] ?? 0
+            // A time after the last committed record must not skip an open transaction.
+            if case .time = position { return min(offset, ends[place] ?? 0) }
+            return offset
+        }
+    }
+
+    package func positions(of name: String, in topic: String) async throws -> [Int: Int64] {
+        let all = try await translating { try await session.kafka.admin.committedOffsets(of: name) }
+        return Dictionary(all.filter { $0.key.topic == topic }.map { (Int($0.partition), $1) }) {
+            $1
+        }
+    }
+
+    package func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws {
+        let all = offsets.enumerated().map { (KafkaPartition(Place(topic, $0)), $1) }
+        try await translating {
+            try await session.kafka.admin.setOffsets(of: name, to: Dictionary(all) { $1 })
+        }
+    }
+
+    package func append(_ output: EventOutput) async throws {
+        let session = try session
+        for part in output.parts { try await session.require(part.topic) }
+        var deliveries: [Delivery] = []
+        let count = output.parts.reduce(0) { $0 + $1.records.count }
+        deliveries.reserveCapacity(count)
+        do {
+            for part in output.parts {
+                for record in part.records {
+                    deliveries.append(
+                        try await session.kafka.submit(ProducerRecord(record, of: part)))
+                }
+            }
+            for delivery in deliveries { _ = try await delivery.receipt() }
+        } catch {
+            guard var error = EventLogError.translating(error) as? EventLogError else {
+                throw error
+            }
+            if count > 1, !deliveries.isEmpty { error.isOutcomeUnknown = true }
+            throw error
+        }
+    }
+
+    package func commit(_ output: EventOutput, instance: String?) async throws {
+        let session = try session
+        let id = try await TransactionID(for: "apus", instance: instance, session)
+        defer { id.release() }
+        do {
+            _ = try await session.commit(output, as: id) { _ in }
+        } catch {
+            if (error as? KafkaError)?.kind == .fenced { id.retire() }
+            throw EventLogError.translating(error)
+        }
+    }
+
+    package nonisolated(nonsending) func read(
+        _ request: ReadRequest,
+        _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
+    ) async throws {
+        try await ConsumerFeed.lend(request, of: self, body)
+    }
+
+    package nonisolated(nonsending) func work(
+        on topics: [String], as name: String, instance: String?,
+        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
+    ) async throws {
+        try await GroupFeed.lend(on: topics, as: name, instance: instance, try session, body)
+    }
+}
