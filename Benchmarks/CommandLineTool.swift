@@ -20,6 +20,7 @@ enum CommandLineTool {
         Subject(
             "The embedded store",
             [RecordsScenario(), ReadScenario(), TailScenario(), KeysScenario()]),
+        Subject("EventLog and stream jobs", [EventLayerScenario(), WindowedCountScenario()]),
         Subject("Metadata and balancing", [MetadataScaleScenario(), BalancePlanScenario()]),
         Subject(
             "Growth", [ConnectionGrowthScenario(), PartitionGrowthScenario(), OldDataScenario()]),
@@ -44,12 +45,12 @@ enum CommandLineTool {
     /// What a name that stands for several scenarios makes them begin with.
     private static let families = [
         "log": "logcore-", "groups": "groups-", "replication": "replication-",
-        "growth": "growth-",
+        "growth": "growth-", "events": "events-",
     ]
 
     private static let usage = """
         usage: Benchmarks list | NAME… | OPTION… (every scenario)
-        The name `log` stands for all that begin with `logcore-`, so do `groups`, `growth` and `replication`.
+        The name `log` stands for all that begin with `logcore-`, so do `events`, `groups`, `growth` and `replication`.
           --results         replace \(Results.path) with these figures
           --runs N          run the scenarios N times, for each figure's spread (3 with --results, else 1)
           --rounds N        in a run, repeat each measurement N times; the best counts (3)
@@ -60,10 +61,13 @@ enum CommandLineTool {
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
     static func run(_ arguments: [String]) -> CInt {
-        if arguments.first == "serve" || arguments.first == KeysScenario.command {
+        if ["serve", KeysScenario.command, WindowedCountScenario.command].contains(arguments.first)
+        {
             do throws(BenchmarkFailed) {
                 if arguments.first == "serve" {
                     try LimitServer.run(Array(arguments.dropFirst()))
+                } else if arguments.first == WindowedCountScenario.command {
+                    try WindowedCountScenario.count(Array(arguments.dropFirst()))
                 } else {
                     try KeysScenario.runStore(Array(arguments.dropFirst()))
                 }
