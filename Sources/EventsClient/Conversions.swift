@@ -66,6 +66,7 @@ extension EventLogError {
             switch error.kind {
             case .invalidSettings, .invalidArgument: .invalidArgument
             case .rejected where invalidArgumentCodes.contains(error.code ?? 0): .invalidArgument
+            case .rejected where error.hasPassingCode: .unavailable
             case .unknownTopic: .unknownTopic
             case .offsetOutOfRange: .offsetOutOfRange
             case .recordTooLarge: .tooLarge

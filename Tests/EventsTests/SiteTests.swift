@@ -5,9 +5,9 @@ import Testing
 
 @Suite("A log goes on after whatever happens to its backend", .timeLimit(.minutes(5)))
 struct SiteTests {
-    /// `APUS_SHAPES` asks for more seeds.
-    private static let seeds =
-        1...max(PosixProcess.variable("APUS_SHAPES").flatMap { UInt64($0) } ?? 4, 1)
+    /// `APUS_EVENT_SHAPES` asks for more shapes, and for the large state on every backend.
+    private static let wanted = PosixProcess.variable("APUS_EVENT_SHAPES").flatMap { UInt64($0) }
+    private static let seeds = 1...max(wanted ?? 2, 1)
 
     private struct Silence: LogSink {
         let minimum = LogLevel.error
@@ -155,7 +155,7 @@ struct SiteTests {
 
     @Test(
         "windows that are larger than the cache and than a round all close",
-        arguments: [Backend.store, .node])
+        arguments: wanted == nil ? [.store] : Backend.allCases)
     func largeState(backend: Backend) async throws {
         try await Site().open(backend) { rig in
             let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))

@@ -1,5 +1,6 @@
 package import ApusPrimitives
 package import ApusRecordFormat
+internal import ApusWireProtocol
 
 // What the package's `EventLog` needs from the client beyond its public API.
 
@@ -31,6 +32,13 @@ extension Kafka {
 
     package func report(_ kind: KafkaEvent.Kind, _ message: String) {
         cluster.events.post(kind, .warning, message)
+    }
+}
+
+extension KafkaError {
+    /// Whether a broker's error would have been retried if there had been time left.
+    package var hasPassingCode: Bool {
+        code.map { ErrorTable.reaction(to: $0, from: nil).retries } ?? false
     }
 }
 

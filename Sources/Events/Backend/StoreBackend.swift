@@ -71,7 +71,8 @@ struct StoreBackend: EventBackend {
                 try output.parts.map { try base.topic($0.topic) }
             }
             for (topic, part) in zip(topics, output.parts) {
-                for piece in part.records.pieces(of: Self.pieceBytes) {
+                let isSmall = output.bytes < Self.pieceBytes
+                for piece in isSmall ? [part.records] : part.records.pieces(of: Self.pieceBytes) {
                     try await topic.append(piece, durability: .synced)
                     hasWritten = true
                 }
