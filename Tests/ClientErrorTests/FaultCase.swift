@@ -42,7 +42,9 @@ struct FaultCase: CustomStringConvertible {
         guard trial.stop() else { return "it does not close" }
         if let damage = program.damage(in: trial) { return damage }
         if broker.firstHit == nil { return "the fault never struck" }
-        if broker.hits > 100 { return "it sends the request again at once" }
+        // Each new connection tries every version of ApiVersions in turn.
+        let isDescent = plan.site.api == .apiVersions && plan.fault == .error(.unsupportedVersion)
+        if broker.hits > (isDescent ? 500 : 100) { return "it sends the request again at once" }
         if !hasFinished { return "it does not get on after the fault" }
         if !isHit { return nil }
         if case .admin(let call) = program { return judge(call, trial) }
@@ -54,6 +56,10 @@ struct FaultCase: CustomStringConvertible {
         guard plan.isLasting, !trial.process.hasEnded, trial.warnings.isEmpty,
             trial.results.allSatisfy({ $0.failure == nil }), reaction != .acknowledge
         else { return nil }
+        // Each of these starts a rebalance that completes, and is an event.
+        if plan.site.api == .heartbeat, plan.fault == .error(.rebalanceInProgress) {
+            return trial.events.count { $0.kind == .rebalance } > 5 ? nil : "it rebalances silently"
+        }
         // Many requests still do their work in spite of these.
         let isMild = plan.fault == .throttle || plan.fault == .empty
         let progress = max(Set(trial.handled).count, trial.results.count)
@@ -87,7 +93,10 @@ struct FaultCase: CustomStringConvertible {
             return "a record fails: \(failure)"
         }
         let isReported = !failures.isEmpty || !trial.warnings.isEmpty
-        return mustReport && !isReported ? "the error is not reported" : nil
+        // The member goes on with the classic protocol.
+        let fallsBack =
+            plan.site.api == .consumerGroupHeartbeat && plan.fault == .error(.unsupportedVersion)
+        return mustReport && !fallsBack && !isReported ? "the error is not reported" : nil
     }
 
     private func judge(_ call: AdminCall, _ trial: Trial) -> String? {

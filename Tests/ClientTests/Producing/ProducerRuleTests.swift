@@ -59,6 +59,21 @@ struct ProducerRuleTests {
         #expect(rig.outcomes == ["a unknown", "b unknown"])
     }
 
+    @Test("CONCURRENT_TRANSACTIONS is retried quickly for a second, and then like any other error")
+    func lastingMarkers() throws {
+        let rig = ProducerRig()
+        try rig.append("a")
+        var attempts = 0
+        for _ in 0..<500 {
+            if !rig.calls.isEmpty {
+                attempts += 1
+                try rig.answer(.concurrentTransactions)
+            }
+            rig.pass(20)
+        }
+        #expect((50...70).contains(attempts))
+    }
+
     @Test("rule 2: a retried batch is the same batch, also at a new leader")
     func retry() throws {
         let rig = ProducerRig()

@@ -137,7 +137,8 @@ extension ProducerMachine {
         }
         partition.acknowledgedAt = nil
         // The end of the previous transaction is still being written, which takes a moment.
-        let isBrief = error.isRefusal(.concurrentTransactions)
+        let isBrief =
+            error.isRefusal(.concurrentTransactions) && !partition.pauses.hasLasted(1000, at: now)
         if !isBrief { partition.topic.needsLookup = partition.topic.needsLookup || isRetriable }
         guard isRetriable, !countsAsRetry || batch.retries < limits.retries else {
             return fail(batch, in: partition, with: .delivery(error, isDefinite: true))
