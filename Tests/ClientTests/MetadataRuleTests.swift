@@ -91,6 +91,18 @@ struct MetadataRuleTests {
         #expect(directory.isEmpty && directory.candidates == [bootstrap, other])
     }
 
+    @Test("a bootstrap server that the cluster no longer lists gets no turn")
+    func unlistedServer() throws {
+        var directory = BrokerDirectory(ClusterConfiguration(servers: .local))
+        let listed = Endpoint(host: "b", port: 1)
+        try directory.accept(FakeBroker.metadata([(1, listed)]), from: "\(listed)")
+        for turn in 1...4 {
+            #expect(
+                directory.candidates(turn: turn, now: MonotonicTime(nanoseconds: 0)).first == listed
+            )
+        }
+    }
+
     @Test("rule 19: a different cluster id is an error, and its brokers are not used")
     func wrongCluster() async throws {
         let fake = try ScriptedCluster()

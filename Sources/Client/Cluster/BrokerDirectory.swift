@@ -47,12 +47,15 @@ struct BrokerDirectory {
     }
 
     /// The same, but with each further `turn` another one comes first. One that has failed in the
-    /// last 30 seconds gets no turn.
+    /// last 30 seconds gets no turn, and neither does one that the cluster no longer lists.
     func candidates(turn: Int, now: MonotonicTime) -> [Endpoint] {
         var all = candidates
         let resting = failed.filter { now.milliseconds(since: $0.at) < 30_000 }.map(\.address)
-        let count = all.count { !resting.contains($0.description) }
-        if count > 0 { all.insert(all.remove(at: turn % count), at: 0) }
+        let listed = turn == 0 ? [] : listed
+        let places = all.indices.filter {
+            !resting.contains(all[$0].description) && (listed.isEmpty || listed.contains(all[$0]))
+        }
+        if !places.isEmpty { all.insert(all.remove(at: places[turn % places.count]), at: 0) }
         return all
     }
 

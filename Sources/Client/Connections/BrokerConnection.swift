@@ -107,5 +107,8 @@ struct BrokerConnection: Sendable {
         }
     }
 
+    /// It is not closed for being idle.
+    func keepOpen() { channel.close(afterIdle: nil) }
+
     func close() { channel.close() }
 }

@@ -200,8 +200,10 @@ final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// Closes it once it has had no request for so long; nil for never. A load balancer forgets idle
     /// connections without notice, and the next request would wait for its whole timeout.
     func close(afterIdle milliseconds: Int64?) {
-        guard let milliseconds else { return }
-        loop.execute { self.closeIfIdle(for: milliseconds) }
+        loop.execute { [self] in
+            idleTimer.take().map(loop.cancel)
+            if let milliseconds { closeIfIdle(for: milliseconds) }
+        }
     }
 
     private func withdraw(_ correlation: Int32) {

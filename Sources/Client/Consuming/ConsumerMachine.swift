@@ -111,6 +111,10 @@ struct ConsumerMachine: Sendable {
         }
     }
 
+    private static let deletedTopicLimit = 1000
+    /// Between two requests for a subscribed topic that is missing. Each response renews the `stalled` event.
+    private static let missingTopicMilliseconds: Int64 = 30_000
+
     private mutating func metadataChanged(now: MonotonicTime) throws(ClientError) {
         if let followed, let topic = catalog.topics[followed] {
             fetcher.add(
@@ -119,9 +123,13 @@ struct ConsumerMachine: Sendable {
                 })
             fetcher.activate()
         }
+        fetcher.isOfGroup = group != nil
         fetcher.apply(catalog, isFresh: true, now: now)
         topics = subscription?.topics(in: catalog)
-        fetcher.history.keep(((topics ?? []) + fetcher.partitions.map(\.topic)).exactSet)
+        // A pattern does not name a deleted topic, which may be created again.
+        let spare = if case .pattern? = subscription?.kind { Self.deletedTopicLimit } else { 0 }
+        fetcher.history.keep(
+            ((topics ?? []) + fetcher.partitions.map(\.topic)).exactSet, spare: spare)
         for name in topics ?? [] {
             if let refusal = catalog.refusal(of: name), refusal.isPermanentForTopic {
                 throw refusal
@@ -179,6 +187,9 @@ struct ConsumerMachine: Sendable {
         if fetcher.needsMetadata { (catalog.isStale, fetcher.needsMetadata) = (true, false) }
         let watched = group?.membership.watchedTopics ?? []
         var interval = settings.metadataInterval.milliseconds
+        if topics?.contains(where: catalog.awaits) == true {
+            interval = min(interval, Self.missingTopicMilliseconds)
+        }
         // Only metadata tells the leader of a classic group that a topic has been created.
         if watched.contains(where: catalog.awaits) {
             interval = min(interval, settings.retryDelays.upperBound)

@@ -45,6 +45,8 @@ final class ConsumerRequests: Sendable {
             }
         let deadline = cluster.deadline
         let connection = try await cluster.connection(to: call.broker, for: purpose, by: deadline)
+        // The broker releases a worker's records when its connection closes.
+        if (request as? ShareFetchRequest)?.shareSessionEpoch == 0 { connection.keepOpen() }
         if let commit = request as? OffsetCommitRequest {
             return try await connection.commit(commit, atMost: call.versionLimit, by: deadline)
         }

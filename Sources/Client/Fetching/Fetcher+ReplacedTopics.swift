@@ -11,6 +11,8 @@ struct TopicHistory: Sendable {
     }
 
     fileprivate var topics: [ExactString: Topic] = [:]
+    /// The topic that each name stood for before. A broker with stale metadata may bring either id back.
+    fileprivate var former: [ExactString: Topic] = [:]
     /// Positions in replaced topics. Each is reported once reading goes on in the new topic.
     fileprivate var unreported: [TopicPartition: Offset] = [:]
 
@@ -22,8 +24,11 @@ struct TopicHistory: Sendable {
         topics[name]?.positions[reader.partition] = position.offset
     }
 
-    mutating func keep(_ names: Set<ExactString>) {
+    /// - Parameter spare: how many other topics may be remembered, because they may come back.
+    mutating func keep(_ names: Set<ExactString>, spare: Int = 0) {
+        if topics.keys.count(where: { !names.contains($0) }) <= spare { return }
         topics = topics.filter { names.contains($0.key) }
+        former = former.filter { names.contains($0.key) }
         unreported = unreported.filter { names.contains($0.key.topic) }
     }
 }
@@ -38,20 +43,32 @@ extension Fetcher {
             let owned = readers.indices.filter { readers[$0].partition.topic.exact == name }
             for place in owned { history.note(readers[place]) }
             let old = history.topics[name]
-            history.topics[name] = TopicHistory.Topic(id: topic.id, isReplacement: old != nil)
+            let known = history.former[name].flatMap { $0.id == topic.id ? $0 : nil }
+            history.topics[name] =
+                known ?? TopicHistory.Topic(id: topic.id, isReplacement: old != nil)
             guard let old else { continue }
-            history.unreported.merge(old.positions) { first, _ in first }
+            history.former[name] = old
+            if known == nil { history.unreported.merge(old.positions) { first, _ in first } }
             ends = ends.filter { $0.key.topic.exact != name }
             for place in owned {
                 let exists = catalog.partition(readers[place].partition) != nil
-                moveToNewTopic(place, id: topic.id, hasPartition: exists)
+                let position = known?.positions[readers[place].partition]
+                moveToNewTopic(place, id: topic.id, hasPartition: exists, resumingAt: position)
             }
         }
     }
 
-    private mutating func moveToNewTopic(_ place: Int, id: TopicID, hasPartition: Bool) {
+    /// - Parameter position: where the consumer was when it last read the topic of this id.
+    private mutating func moveToNewTopic(
+        _ place: Int, id: TopicID, hasPartition: Bool, resumingAt position: Offset?
+    ) {
         if case .awaitingCommitted = readers[place].state {
             restart(place, .awaitingCommitted)
+        } else if let position {
+            // Records that the loop has held all the while are about to be committed. Others may have been given up.
+            let isHeld = readers[place].replacedDuring == asks && settings.commitMode != .marked
+            restart(
+                place, isOfGroup && !isHeld ? .awaitingCommitted : .lookingUp(.offset(position)))
         } else {
             restart(place, .lookingUp(.earliest))
         }

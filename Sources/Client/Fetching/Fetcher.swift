@@ -43,6 +43,8 @@ struct Fetcher: Sendable {
     /// Where reading stops. Kept through rebalances, so that the end does not move.
     var ends: [TopicPartition: Offset] = [:]
     var history = TopicHistory()
+    /// A group's committed offsets say where to go on.
+    var isOfGroup = false
     var needsMetadata = false
 
     /// Counts the loop's requests for records. Each one gives back what the one before was given.

@@ -24,6 +24,8 @@ final class Processor: Sendable {
         var alarm = Promise<Void>()
         var failure: (any Error)?
         var isEnding = false
+        /// `outageTimeout`, in milliseconds.
+        var outageLimit = Int64.max
     }
 
     private let kafka: Kafka
@@ -56,6 +58,7 @@ final class Processor: Sendable {
 
     func run(_ given: ConsumerSettings) async throws {
         try await copies.createTopics()
+        state.withLock { $0.outageLimit = given.outageLimit }
         var settings = given
         settings.commitMode = .marked
         let hooks = ConsumerHooks(
@@ -233,11 +236,27 @@ final class Processor: Sendable {
                     "offset \(record.place.offset) of \(record.batch.partition): \(error)")
                 let stage = plan.stages[plan.stage(of: record)]
                 guard !RetryPlan.isFatal(error), let pause = stage.pause(afterFailures: failures)
-                else {
-                    try await copies.write(record, error: error)
-                    return true
-                }
+                else { return try await copy(record, after: error, until: stopping) }
                 let next = cluster.clock.monotonic().adding(milliseconds: pause)
+                if try await cluster.timers.wait(for: stopping, until: next) != nil { return false }
+            }
+        }
+    }
+
+    /// Waits out an outage of the next topic. Returns false if the partition is given up meanwhile.
+    private func copy(_ record: RawRecord, after error: any Error, until stopping: Promise<Void>)
+        async throws -> Bool
+    {
+        if plan.copy(of: record, error: error, now: cluster.clock.wall()) == nil { throw error }
+        let end = cluster.clock.monotonic().adding(milliseconds: state.withLock { $0.outageLimit })
+        while true {
+            do {
+                try await copies.write(record, error: error)
+                return true
+            } catch let failure as KafkaError
+                where failure.isOutage && cluster.clock.monotonic() < end
+            {
+                let next = cluster.clock.monotonic().adding(milliseconds: 1000)
                 if try await cluster.timers.wait(for: stopping, until: next) != nil { return false }
             }
         }

@@ -144,7 +144,7 @@ private struct TransformLoop {
 
 extension KafkaError {
     /// Whether a request of a transaction has failed only because its retries ran out of time.
-    fileprivate var isOutage: Bool {
+    var isOutage: Bool {
         kind == .bufferFull
             || (cause as? ClientError)?.reaction(to: .initProducerId).retries == true
     }

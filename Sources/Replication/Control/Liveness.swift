@@ -22,6 +22,9 @@ package final class Liveness: Sendable {
         var unreachable: Set<BrokerID> = []
     }
 
+    package static let selfFencedReason =
+        "this broker has fenced itself, and the client must find the new leader"
+
     /// How long the broker has to wait for its slowest disk or thread.
     package let waitSeconds = Atomic<Int32>(0)
     /// Whether it has been in touch with the active controller in the last second.

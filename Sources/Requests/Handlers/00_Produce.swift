@@ -136,16 +136,14 @@ final class ProduceHandler: Sendable {
             }
         }
         guard mayHaveMoved else { return false }
-        if call.connection is LocalConnection {
-            let refusal = Refusal(.notLeaderOrFollower, Self.selfFenced)
+        if call.connection is any InProcessConnection {
+            let refusal = Refusal(.notLeaderOrFollower, Liveness.selfFencedReason)
             call.answer(.with { $0.responses = request.topicData.answers(refusal) })
         } else {
-            call.close(Self.selfFenced)
+            call.close(Liveness.selfFencedReason)
         }
         return true
     }
-
-    static let selfFenced = "this broker has fenced itself, and the client must find the new leader"
 
     @inline(__always) private func begin(
         _ append: inout ProduceAppend, _ call: Call<ProduceResponse>, _ memo: inout ConnectionMemo,

@@ -109,7 +109,7 @@ struct FetchHandler: RequestHandler {
         loop.enter { [view] in
             _ = loop.schedule(at: loop.now.adding(milliseconds: Self.partingMilliseconds)) {
                 [weak connection] in
-                if view.liveness.movesReaders { connection?.finish(ProduceHandler.selfFenced) }
+                if view.liveness.movesReaders { connection?.finish(Liveness.selfFencedReason) }
             }
         }
     }

@@ -2,7 +2,7 @@ internal import ApusNetworking
 internal import ApusPrimitives
 
 /// Carries one request of this process to the broker's handlers, as if a client at `peerAddress` had sent it.
-final class LocalConnection: Connection, Sendable {
+final class LocalConnection: InProcessConnection, Sendable {
     let id: UInt64
     let loop: any EventLoop
     let peerAddress: String

@@ -182,6 +182,9 @@ package struct Call<Response: ResponseMessage>: Sendable {
     }
 }
 
+/// Carries a request of this process, whose sender cannot turn to another broker.
+protocol InProcessConnection: Connection {}
+
 extension Connection {
     /// Reads no further request for a while. From any thread.
     func mute(forMilliseconds delay: Int32) {

@@ -1,6 +1,7 @@
 internal import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
+internal import ApusReplication
 internal import ApusWireProtocol
 
 /// Answers the requests of one API key.
@@ -96,7 +97,7 @@ final class Route: Sendable {
                 meter: meter, rules: rules, usage: usage,
                 requestBytes: reader.bytes.count + 128 * (elementsLeft - reader.elementsLeft))
             if let topic = Handler.writtenTopic(request), rules.turnsAwayWriters(of: topic) {
-                return call.close(ProduceHandler.selfFenced)
+                return call.close(Liveness.selfFencedReason)
             }
             if !Handler.endsWithConnection, let abandoned = rules.abandoned {
                 call.claim = abandoned.admit(

@@ -32,6 +32,10 @@ final class StalePasswordNetwork: Network, @unchecked Sendable {
     }
 
     func companion(_: String) -> any Network { self }
+    func closeConnections(of listeners: Set<String>, _ reason: String) {
+        inner.closeConnections(of: listeners, reason)
+    }
+
     func shutdown(drainMilliseconds time: Int64) { inner.shutdown(drainMilliseconds: time) }
     func wait(for work: (@escaping @Sendable () -> Void) -> Void) -> Bool { inner.wait(for: work) }
 }

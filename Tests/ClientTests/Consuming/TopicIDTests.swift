@@ -62,6 +62,33 @@ struct TopicIDTests {
         #expect(rig.losses.map(\.offset) == [2] && rig.losses.map(\.kind) == [.topicRecreated])
     }
 
+    @Test("a reader whose metadata goes back to an earlier id does not read that topic again")
+    func returningID() throws {
+        let rig = ConsumerRig(reading: [1])
+        try rig.fetched(.records(0..<3))
+        #expect(try rig.poll().count == 3)
+        let first = rig.topicID
+        recreate(rig)
+        rig.topicID = first
+        rig.refreshMetadata()
+        #expect(rig.machine.fetcher.readers.map(\.position?.offset) == [Offset(3)])
+    }
+
+    @Test(
+        "a member goes on after the records that it holds, or else from its commit",
+        arguments: [true, false])
+    func returningIDInGroup(holdsRecords: Bool) throws {
+        let rig = try ConsumerRig.reading { $0.commitMode = .manual }
+        try rig.poll()
+        let first = rig.topicID
+        recreate(rig)
+        if !holdsRecords { try rig.poll() }
+        rig.topicID = first
+        rig.refreshMetadata()
+        #expect(rig.machine.fetcher.readers[0].position?.offset == (holdsRecords ? Offset(3) : nil))
+        #expect(rig.has(OffsetFetchRequest.self) == !holdsRecords)
+    }
+
     @Test("a read with an end waits neither for the old topic's end nor for its partitions")
     func ends() throws {
         let ends = [KafkaPartition("t", 0): Int64(50), KafkaPartition("t", 1): 50]

@@ -201,6 +201,16 @@ struct ProducerRuleTests {
         #expect(try rig.sent == [Batch(id: 8, sequence: 0, values: ["b"])])
     }
 
+    @Test("records that wait for a leader are a stall")
+    func leaderless() throws {
+        let rig = ProducerRig(leaders: [nil])
+        try rig.append("a", key: "k")
+        rig.pass(10_000)
+        #expect(
+            rig.machine.stalls(includesIdle: false).map { $0.cause.isRefusal(.leaderNotAvailable) }
+                == [true])
+    }
+
     @Test("rule 5: a key's partition is its hash modulo all partitions, with or without a leader")
     func keys() throws {
         let leaders: [Int32?] = (0..<12).map { $0 < 3 ? nil : 1 }

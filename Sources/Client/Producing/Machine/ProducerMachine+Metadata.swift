@@ -82,6 +82,10 @@ extension ProducerMachine {
             (partition.leader, partition.leaderEpoch) = (told.leader, told.leaderEpoch)
             if told.leader == nil {
                 partition.lastError = .refused(.leaderNotAvailable, "partition \(partition.id)")
+                if partition.isActive {
+                    partition.pauses.failed(
+                        at: now, limits.retryMilliseconds, because: partition.lastError)
+                }
             }
         }
         (topic.missingSince, topic.lastError, topic.wasUsed) = (nil, nil, false)
