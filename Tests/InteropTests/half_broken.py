@@ -19,22 +19,32 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import machines
+from broker import BrokerError
 from cluster import Cluster, Node
-from confluent_kafka import OFFSET_BEGINNING, Consumer, ElectionType, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    ElectionType,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, NewTopic
 from false_alarms import ELECTION
 
 TOPIC = "watched"
 #: Seconds within which writes go on, and librdkafka's `socket.timeout.ms`.
 PROMISE, SOCKET_TIMEOUT = 15, 60
-QUIET = logging.Logger("librdkafka", logging.CRITICAL + 1)
+QUIET = logging.getLogger("librdkafka")
+QUIET.disabled = True
 
 
 def run(*command: object) -> None:
-    subprocess.run([str(word) for word in command], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        [str(word) for word in command], check=True, stdout=subprocess.DEVNULL
+    )
 
 
 def until(what: str, holds: Callable[[], object], seconds: float = 60) -> None:
@@ -87,9 +97,13 @@ class Trial:
     def __init__(self, cluster: Cluster, segment_bytes: int) -> None:
         self.cluster, self.segment_bytes = cluster, segment_bytes
         self.admin = AdminClient({"bootstrap.servers": cluster.bootstrap}, logger=QUIET)
-        self.victim = next(node for node in cluster.nodes if node is not self.controller)
+        self.victim = next(
+            node for node in cluster.nodes if node is not self.controller
+        )
         self.others = [node for node in cluster.nodes if node is not self.victim]
-        self.replicas = [node.overrides["node.id"] for node in [self.victim, *self.others]]
+        self.replicas = [
+            node.overrides["node.id"] for node in [self.victim, *self.others]
+        ]
         self.acknowledged: dict[int, bytes] = {}
         self.create(TOPIC)
 
@@ -104,7 +118,10 @@ class Trial:
         return self.cluster.nodes[int(max(elections)[1]) - 1]
 
     def create(self, name: str) -> None:
-        config = {"min.insync.replicas": "2", "internal.segment.bytes": str(self.segment_bytes)}
+        config = {
+            "min.insync.replicas": "2",
+            "internal.segment.bytes": str(self.segment_bytes),
+        }
         topic = NewTopic(name, 1, replica_assignment=[self.replicas], config=config)
         self.admin.create_topics([topic])[name].result(30)
 
@@ -123,7 +140,9 @@ class Trial:
     def elect_victim(self) -> None:
         until("all replicas are in sync", self.is_in_sync)
         admin = AdminClient({"bootstrap.servers": self.others[0].address}, logger=QUIET)
-        admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition(TOPIC, 0)]).result(30)
+        admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition(TOPIC, 0)]).result(
+            30
+        )
 
     def require_records(self) -> None:
         settings = {"bootstrap.servers": self.cluster.bootstrap, "group.id": "unused"}
@@ -137,8 +156,12 @@ class Trial:
 
         until("the last record is read", has_all)
         consumer.close()
-        if lost := [at for at, value in self.acknowledged.items() if found.get(at) != value]:
-            raise AssertionError(f"{len(lost)} acknowledged records are lost, from offset {lost[0]}")
+        if lost := [
+            at for at, value in self.acknowledged.items() if found.get(at) != value
+        ]:
+            raise AssertionError(
+                f"{len(lost)} acknowledged records are lost, from offset {lost[0]}"
+            )
 
 
 # Each case prepares, yields, breaks the victim, yields again, and repairs it.
@@ -212,12 +235,17 @@ def frozen_disk(trial: Trial) -> Iterator[None]:
         yield
         run("fsfreeze", "--freeze", second)
         # Each connection blocks the loop that it belongs to.
-        producers = [Producer({"bootstrap.servers": victim.address}, logger=QUIET) for _ in range(4)]
+        producers = [
+            Producer({"bootstrap.servers": victim.address}, logger=QUIET)
+            for _ in range(4)
+        ]
         for producer in producers:
             producer.produce("frozen", b"record", partition=0)
         yield
     finally:
-        subprocess.run(["fsfreeze", "--unfreeze", second], check=False, capture_output=True)
+        subprocess.run(
+            ["fsfreeze", "--unfreeze", second], check=False, capture_output=True
+        )
         run("umount", "--lazy", second)
 
 
@@ -242,7 +270,10 @@ def full_disk(trial: Trial) -> Iterator[None]:
     data = trial.victim.directory / "data"
     run("mount", "-o", "remount,size=128m", data)
     yield
-    with contextlib.suppress(OSError), (data / "filler").open("wb", buffering=0) as filler:
+    with (
+        contextlib.suppress(OSError),
+        (data / "filler").open("wb", buffering=0) as filler,
+    ):
         while True:
             filler.write(bytes(1 << 16))
     yield
@@ -293,8 +324,12 @@ def run_alone(name: str, brokerd: str) -> int:
         try:
             print(f"ok    {name}: {try_case(name, cluster.start())}")
             return 0
-        except Exception as error:
-            print(f"FAIL  {name}: {error!r}", *(node.tail() for node in cluster.nodes), sep="\n")
+        except (AssertionError, BrokerError, KafkaException, OSError) as error:
+            print(
+                f"FAIL  {name}: {error!r}",
+                *(node.tail() for node in cluster.nodes),
+                sep="\n",
+            )
             return 1
         finally:
             cluster.kill()
@@ -309,7 +344,9 @@ def main() -> int:
         return run_alone(options.case, options.brokerd)
     command = [sys.executable, __file__, "--brokerd", options.brokerd, "--case"]
     with ThreadPoolExecutor(4) as pool:
-        return int(any(list(pool.map(lambda name: subprocess.call([*command, name]), CASES))))
+        return int(
+            any(list(pool.map(lambda name: subprocess.call([*command, name]), CASES)))
+        )
 
 
 if __name__ == "__main__":
