@@ -93,7 +93,7 @@ extension Admin {
     }
 
     /// Changes settings of one owner, all or none. A broker checks its own settings, so Kafka takes
-    /// those at that broker only.
+    /// those at that broker only. Apus also takes them at its controller, while the broker is down.
     package func alter(_ owner: SettingOwner, _ changes: [SettingChange]) async throws {
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         (resource.resourceType, resource.resourceName) = owner.resource
@@ -103,7 +103,11 @@ extension Admin {
         @Sendable func check(_ response: IncrementalAlterConfigsResponse) throws {
             try Self.check(owner, response.responses.first.map { ($0.errorCode, $0.errorMessage) })
         }
-        if case .broker(let id) = owner { return try await ask(request, at: id, check) }
+        if case .broker(let id) = owner {
+            do {
+                return try await ask(request, at: id, check)
+            } catch let error as ClientError where error.isRefusal(.brokerNotAvailable) {}
+        }
         try await change({ [request] _ in request }, check)
     }
 
