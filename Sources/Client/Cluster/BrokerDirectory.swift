@@ -11,6 +11,8 @@ struct BrokerDirectory {
     private let rebootstrapMilliseconds: Int64
     private var endpoints: [BrokerID: Endpoint] = [:]
     private(set) var controller: BrokerID?
+    /// Metadata has named all brokers. Other responses name only a leader or a coordinator.
+    private(set) var knowsAll = false
     private var clusterID: String?
     /// The brokers before the last rebootstrap. They are a last resort, because the bootstrap
     /// servers may be the ones that stay down.
@@ -51,7 +53,7 @@ struct BrokerDirectory {
     func candidates(turn: Int, now: MonotonicTime) -> [Endpoint] {
         var all = candidates
         let resting = failed.filter { now.milliseconds(since: $0.at) < 30_000 }.map(\.address)
-        let listed = turn == 0 ? [] : listed
+        let listed = turn > 0 && knowsAll ? listed : []
         let places = all.indices.filter {
             !resting.contains(all[$0].description) && (listed.isEmpty || listed.contains(all[$0]))
         }
@@ -79,6 +81,7 @@ struct BrokerDirectory {
         endpoints = Dictionary(
             response.brokers.map { (BrokerID($0.nodeId), $0.endpoint) },
             uniquingKeysWith: { first, _ in first })
+        knowsAll = !endpoints.isEmpty
         controller = response.controllerId < 0 ? nil : BrokerID(response.controllerId)
     }
 
@@ -101,6 +104,7 @@ struct BrokerDirectory {
         if !endpoints.isEmpty { former = listed }
         reached.formIntersection(bootstrap + former)
         (endpoints, controller, failed, failingSince) = ([:], nil, [], nil)
+        knowsAll = false
     }
 }
 

@@ -129,7 +129,10 @@ extension Cluster {
     nonisolated func coordinators(
         of ids: [String], _ kind: CoordinatorKind = .groups, by deadline: MonotonicTime
     ) async throws -> [ExactString: Routed] {
-        try await askAnyBroker(for: .shared, turn: coordinatorTurns.next(), by: deadline) {
+        let turn = coordinatorTurns.next()
+        // A new client may know no other broker than the one that keeps naming itself.
+        if turn > 0, await !brokers.knowsAll { _ = try? await metadata(of: [], by: deadline) }
+        return try await askAnyBroker(for: .shared, turn: turn, by: deadline) {
             try await coordinators(of: ids, kind, over: $0, by: deadline)
         }
     }

@@ -87,7 +87,9 @@ final class RenewedTopic: @unchecked Sendable {
 
     func consume(in process: ClientProcess, with kafka: Kafka) async throws {
         let hooks = ConsumerHooks(dataLost: { [judge] loss in
-            judge.require(loss.kind == .topicRecreated, "a consumer reports a loss: \(loss)")
+            // OffsetForLeaderEpoch has no topic id, so the new topic may first look like a truncated log.
+            let isExplained = loss.kind == .topicRecreated || loss.kind == .truncated
+            judge.require(isExplained, "a consumer reports a loss: \(loss)")
         })
         try await kafka.consume(Self.topic, group: Self.group, hooks: hooks) { records in
             for try await record in records { try await handle(record, process) }
