@@ -109,7 +109,9 @@ struct DevTests {
         #expect(await apus("topic", "list", "--names", at: address).code == .success)
         kill(run.process.processIdentifier, SIGKILL)
         let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await apus("topic", "list", "--names", at: address).code == .success {
+        // A command that has reached the broker before its end retries for its whole timeout.
+        let probe = ["topic", "list", "-b", address, "--timeout", "5s"]
+        while await Apus.run(probe, Shell.inMemory("/")) == .success {
             try #require(ContinuousClock.now < end)
         }
         // Now the command ends, too.

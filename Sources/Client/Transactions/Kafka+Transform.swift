@@ -126,7 +126,7 @@ private struct TransformLoop {
         after error: KafkaError, _ kind: KafkaEvent.Kind, _ message: String,
         isolation: isolated (any Actor)? = #isolation
     ) async throws {
-        if case .failed = producer.coordinator.phase { throw error }
+        if case .failed(let cause) = producer.coordinator.phase { throw cause }
         let (now, limits) = (cluster.clock.monotonic(), cluster.configuration)
         let pause = pauses.failed(at: now, limits.backoffMilliseconds)
         // An outage has outlasted the retries of a request before it gets here.
