@@ -31,7 +31,9 @@ struct AdminCall: Sendable {
     }
 
     private static let topics = [
-        AdminCall(.metadata) { _ = try await $0.cluster.topic("t") },
+        AdminCall(.metadata, answers: [.rebootstrapRequired]) {
+            _ = try await $0.cluster.topic("t")
+        },
         AdminCall(.createTopics) { _ = try await $0.create(NewTopic(name: "t")) },
         AdminCall(.deleteTopics) { try await $0.delete(topic: "t") },
         AdminCall(.createPartitions) { try await $0.setPartitions(of: "t", to: 2) },
@@ -110,7 +112,7 @@ struct AdminCall: Sendable {
         AdminCall(.describeQuorum) { _ = try await $0.quorum() },
         AdminCall(.unregisterBroker) { try await $0.unregister(BrokerID(2)) },
         AdminCall(.removeRaftVoter) { try await $0.removeVoter(BrokerID(2)) },
-        AdminCall(.addRaftVoter) {
+        AdminCall(.addRaftVoter, answers: [.duplicateVoter]) {
             if let address = ControllerAddress("3@other:9093") { try await $0.addVoter(address) }
         },
         AdminCall(.updateFeatures) {

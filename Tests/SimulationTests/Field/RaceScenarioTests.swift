@@ -97,9 +97,9 @@ struct RaceScenarioTests {
                 for: race, from: 1, limit: 2000, symptoms: ["is not replicated"], run: electAndWrite
             )
         } else {
-            searchSeeds(
-                for: race, from: 0, limit: 48, symptoms: ["that was acknowledged exists"],
-                run: createWhileCutOff)
+            // The request waits for an offset that another leader's records reach, or that none does.
+            let symptoms = ["that was acknowledged exists", "CreateTopics is not answered"]
+            searchSeeds(for: race, from: 0, limit: 48, symptoms: symptoms, run: createWhileCutOff)
         }
     }
 }
