@@ -149,7 +149,13 @@ final class ClusterProducer: @unchecked Sendable {
         // Should others have joined, the metadata says so soon.
         link.later(Self.settling...Self.settling) { [weak self] in
             guard let self else { return }
-            let hasChanged = standing?.partitionEpoch != before.partitionEpoch
+            let id = TopicPartition(topic: link.topic.name, partition: before.index)
+            let hasChanged =
+                standing?.partitionEpoch != before.partitionEpoch
+                || nodes.contains {
+                    $0.servedImage?.partition(id).map { $0.partitionEpoch > before.partitionEpoch }
+                        == true
+                }
             if scene.judge.excuse(.belowMinimumWhileChanging, if: hasChanged) { return }
             scene.judge.accuse(
                 "producer \(number): \(history.name) acknowledges for all while in sync are only "

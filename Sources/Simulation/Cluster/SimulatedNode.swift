@@ -72,6 +72,7 @@ final class SimulatedNode: @unchecked Sendable {
         didSet { lastOffset = lastImage?.provenance.offset ?? .none }
     }
     private var lastOffset = Offset.none
+    private var stoppingBroker: Broker?
     private let clock: NodeClock
     /// Bytes that its files may have; nil for any number.
     private var capacity: Int?
@@ -94,6 +95,9 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// What its broker knows of the cluster; nil if that was never up.
     var image: MetadataImage? { broker?.image ?? lastImage }
+
+    /// As `image`, which stands still once the node stops. A stopping broker serves on for a while.
+    var servedImage: MetadataImage? { stoppingBroker?.image ?? image }
 
     /// Of the last record in `image`.
     var metadataOffset: Offset { broker?.metadataOffset ?? lastOffset }
@@ -226,7 +230,7 @@ final class SimulatedNode: @unchecked Sendable {
             return
         }
         trace?(.info, "stops")
-        lastImage = image
+        (lastImage, stoppingBroker) = (image, broker)
         let thread = SimulatedThread(agenda.clock) { [judge, id] in
             let isClean = process.stop()
             judge.require(
@@ -297,7 +301,7 @@ final class SimulatedNode: @unchecked Sendable {
     private func end(
         _ run: Run, _ thread: SimulatedThread?, _ survival: Survival = .processDeath
     ) {
-        lastImage = image
+        (lastImage, stoppingBroker) = (image, nil)
         state = .down(run.disk.state.after(survival))
         // Whatever still runs of it finds no disk.
         run.disk.release()
