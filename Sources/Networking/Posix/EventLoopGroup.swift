@@ -77,11 +77,11 @@ package final class EventLoopGroup: Network {
                 limit: world.files.descriptorLimit, isForNodes: options.isForNodes),
             makeRoom: { [epollLoops] in
                 for loop in epollLoops { loop.execute { loop.closeIdlest(of: name) } }
-            }
-        ) { [weak self] descriptor, peer, makeHandler in
-            self?.adopt(descriptor, peer, name, options, makeHandler)
-                ?? System.close(descriptor)
-        }
+            },
+            accepted: { [weak self] descriptor, peer, makeHandler in
+                self?.adopt(descriptor, peer, name, options, makeHandler)
+                    ?? System.close(descriptor)
+            })
         listeners.withLock { $0.append(listener) }
         return listener
     }
