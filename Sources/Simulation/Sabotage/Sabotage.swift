@@ -182,8 +182,11 @@ package enum Sabotage: String, CaseIterable, Sendable {
 
     /// A race that random seeds are not known to find. docs/internals/testing.md says which test covers it.
     package var isTooRareForSeeds: Bool {
-        [.quietPartition, .lateProposalResponse, .decisionAfterLeadership, .releaseAfterReopening]
-            .contains(self)
+        [
+            .quietPartition, .lateProposalResponse, .decisionAfterLeadership,
+            .releaseAfterReopening, .epochOutsideLock,
+        ]
+        .contains(self)
     }
 
     /// Whether this build can do it. The wrong paths within the server exist only if `APUS_SABOTAGE` is set.
