@@ -6,7 +6,7 @@ extension ConfigurationKey {
             "This node's id, which must be unique in the cluster."),
         .init(
             "broker.id", .int, default: nil, limit: .atLeast(0), .high,
-            "Kafka's older name for node.id. If both are set, they must be equal."),
+            "Kafka's older name for node.id. If both are set, it must be equal or -1."),
         .init(
             "process.roles", .list, default: "broker,controller",
             limit: .elements(["broker", "controller"]), .high,

@@ -135,6 +135,11 @@ package struct ConfigurationLoader {
         let providers = ConfigProviders(written[ConfigProviders.setting]?.value)
         for property in properties where written[property.key] == property {
             let (name, value) = (property.key, property.value)
+            // Kafka's default, which templates write out.
+            if name == "broker.id", ConfigurationText.trim(value) == "-1", written["node.id"] != nil
+            {
+                continue
+            }
             if let key = ConfigurationKey.broker(name) {
                 if key.toleratesBadValue, let problem = key.problem(with: value) {
                     warn(name, "\(name)=\(value) \(problem); the default is used")

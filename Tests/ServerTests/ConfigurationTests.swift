@@ -131,6 +131,7 @@ struct BrokerConfigurationTests {
     @Test("broker.id is node.id by its old name")
     func oldName() throws {
         #expect(try BrokerConfiguration(["broker.id": "5"]).nodeID == BrokerID(5))
+        #expect(try BrokerConfiguration(["broker.id": "-1", "node.id": "5"]).nodeID == BrokerID(5))
     }
 
     @Test("dynamic settings count over the start's, this broker's over all brokers'")
