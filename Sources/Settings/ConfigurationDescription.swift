@@ -31,6 +31,19 @@ package struct ConfigurationEntry: Sendable {
         kind = key.kind
         documentation = key.documentation
     }
+
+    package init(logger: String, level: String) {
+        (name, value, source) = (logger, level, .dynamicLogger)
+        (isReadOnly, isSensitive, synonyms) = (false, false, [])
+        (kind, documentation) = (.string, "The least severe level that is logged.")
+    }
+
+    /// Kafka's tools take every rate that a broker describes for a throttle in force.
+    package var isUnsetThrottle: Bool {
+        source == .defaultValue
+            && (name.hasSuffix(".replication.throttled.rate")
+                || name == "replica.alter.log.dirs.io.max.bytes.per.second")
+    }
 }
 
 extension BrokerConfiguration {

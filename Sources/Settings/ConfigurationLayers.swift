@@ -6,6 +6,7 @@ package enum ConfigurationSource: Int8, Sendable {
     case dynamicDefaultBroker = 3
     case staticBroker = 4
     case defaultValue = 5
+    case dynamicLogger = 6
     case dynamicGroup = 8
 }
 

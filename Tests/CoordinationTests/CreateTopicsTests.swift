@@ -1,6 +1,7 @@
 import ApusCoordination
 import ApusMetadata
 import ApusPrimitives
+import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
@@ -90,13 +91,23 @@ import Testing
     }
 
     @Test(
-        "no client makes a topic of the brokers' own",
+        "an internal topic gets its own defaults for what the client leaves open",
         arguments: ["__consumer_offsets", "__transaction_state"])
     func internalNames(name: String) throws {
-        var cluster = try Scenario()
-        let refused = cluster.create(Scenario.topic(name))[0]
-        #expect(refused.errorCode == 42 && refused.errorMessage?.contains(name) == true)
-        #expect(cluster.image.topics.isEmpty)
+        let settings = ControllerSettings(internalTopics: [.sample(name, replicas: 3)])
+        let asked: [(partitions: Int32, factor: Int16)] = [(-1, -1), (2, 1)]
+        for (asked, expected) in zip(asked, [(7, 2), (2, 1)] as [(Int32, Int16)]) {
+            var cluster = try Scenario(brokers: 2, settings: settings)
+            let topic = Scenario.topic(
+                name, partitions: asked.partitions, factor: asked.factor,
+                settings: [("segment.bytes", "2000000")])
+            let result = cluster.create(topic)[0]
+            #expect(result.errorCode == 0, "\(result.errorMessage ?? "")")
+            #expect((result.numPartitions, result.replicationFactor) == expected)
+            let own = cluster.image.configuration(of: ConfigResource(.topic, name))
+            #expect(own["cleanup.policy"] == "compact" && own["segment.bytes"] == "2000000")
+            #expect(cluster.errorOfCreating(topic) == ErrorCode.topicAlreadyExists.rawValue)
+        }
     }
 
     @Test(
@@ -207,5 +218,13 @@ import Testing
             result.errorMessage
                 == "A replication factor of 3 needs as many brokers; 1 can hold replicas, of which "
                 + "1 are live.")
+    }
+}
+
+extension CoordinatorTopic {
+    static func sample(_ name: String, replicas: Int16) -> CoordinatorTopic {
+        CoordinatorTopic(
+            name: name, partitions: 7, replicationFactor: replicas, segmentBytes: 1 << 20,
+            compression: .none, loadBytes: 1 << 20)
     }
 }

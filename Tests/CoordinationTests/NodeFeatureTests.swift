@@ -73,7 +73,7 @@ import Testing
         try join(0, with: SupportedFeatures.all, in: &used)
         var request = CreateTopicsRequest()
         request.topics = [Scenario.topic(CoordinatorTopic.shareStates)]
-        used.commit(used.machine.createTopics(request, used.context, isOfBroker: true))
+        used.commit(used.machine.createTopics(request, used.context))
         #expect(try join(1, with: older, in: &used) == .unsupportedVersion)
         #expect(SupportedFeatures.hasShareGroups(used.image))
         var raised = try cluster(with: "share.version", at: 2)

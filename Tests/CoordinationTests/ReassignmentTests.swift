@@ -217,10 +217,10 @@ import Testing
         let name = "__consumer_offsets"
         var cluster = try Scenario(
             brokers: 1, racks: ["a"],
-            settings: ControllerSettings(internalReplicationFactors: [name: 2]))
+            settings: ControllerSettings(internalTopics: [.sample(name, replicas: 2)]))
         var request = CreateTopicsRequest()
         request.topics = [Scenario.topic(name, partitions: 2, factor: 1)]
-        cluster.commit(cluster.machine.createTopics(request, cluster.context, isOfBroker: true))
+        cluster.commit(cluster.machine.createTopics(request, cluster.context))
         #expect(cluster.machine.growInternalTopics().records.isEmpty)
         try cluster.start(broker: 1, rack: "a")
         try cluster.start(broker: 2, rack: "b")

@@ -33,7 +33,7 @@ struct FewSettings: ConfigurationSchema {
         switch (type, name) {
         case (.topic, "cleanup.policy"): .list
         case (.topic, "retention.ms"), (.topic, "segment.ms"), (.topic, "secret"),
-            (.topic, Self.unclean):
+            (.topic, Self.unclean), (.topic, "segment.bytes"), (.topic, "compression.type"):
             .single
         case (.broker, "log.cleaner.threads"), (.broker, "min.insync.replicas"),
             (.topic, "min.insync.replicas"):
@@ -53,7 +53,7 @@ struct FewSettings: ConfigurationSchema {
         case "cleanup.policy":
             value.split(separator: ",").allSatisfy { $0 == "delete" || $0 == "compact" }
                 ? nil : "cleanup.policy must be delete, compact or both, not '\(value)'."
-        case "secret", "listener.names", "cordoned.log.dirs", Self.unclean: nil
+        case "secret", "listener.names", "cordoned.log.dirs", "compression.type", Self.unclean: nil
         default: Int64(value) == nil ? "\(name) must be a number, not '\(value)'." : nil
         }
     }

@@ -22,7 +22,7 @@ import Testing
             "__share_group_state", settings: retention.map { [("retention.ms", $0)] } ?? [])
         var creation = CreateTopicsRequest()
         creation.topics = [topic]
-        cluster.commit(cluster.machine.createTopics(creation, cluster.context, isOfBroker: true))
+        cluster.commit(cluster.machine.createTopics(creation, cluster.context))
         try #require(cluster.image.topic(named: topic.name) != nil)
         try #require(!SupportedFeatures.hasShareGroups(cluster.image))
 

@@ -171,7 +171,7 @@ struct AdminTests {
         #expect(counts[0] > 20 && counts[1] == counts[0] && counts[2] == 1)
     }
 
-    @Test("loggers and client metrics are described as there are none: without settings")
+    @Test("client metrics have no settings, and a broker describes only its own logger")
     func resourcesWithoutSettings() throws {
         let fixture = try BrokerFixture()
         let client = try fixture.connect()
@@ -186,7 +186,7 @@ struct AdminTests {
         let results = try client.call(request).results
         let invalid = ErrorCode.invalidRequest.rawValue
         #expect(results.map(\.errorCode) == [0, 0, invalid, invalid])
-        #expect(results.allSatisfy { $0.configs.isEmpty })
+        #expect(results.map { $0.configs.map(\.name) } == [["root"], [], [], []])
     }
 
     @Test("DescribeTopicPartitions stops where the limit is reached, also before unknown topics")

@@ -64,10 +64,7 @@ struct AnswerBoundsTests {
         }
         let image = MetadataImage(clusterID: "c")
         let fixture = try HandlerFixture(
-            DescribeConfigsHandler(
-                view: CurrentView(
-                    ClusterView(image: image, settings: configuration, replicas: LocalReplicas())),
-                broker: configuration, entryLimit: 13))
+            DescribeConfigsHandler(image: { image }, broker: configuration, entryLimit: 13))
         var request = DescribeConfigsRequest()
         request.resources = ["a", "b", "c"].map { name in
             var resource = DescribeConfigsRequest.DescribeConfigsResource()

@@ -54,7 +54,7 @@ final class BrokerFixture {
         let machine = World.posix(log: log)
         let world = World(
             clock: machine.clock, random: machine.random, files: files,
-            background: background ?? machine.background, log: log)
+            background: background ?? machine.background, log: RootLogger(log))
         let limits = ConnectionLimits(configuration)
         let network = wrap(try EventLoopGroup(count: 2, world: world, limits: limits))
         do {

@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusRequests
 import Testing
 
 @testable import ApusServer
@@ -26,7 +27,7 @@ final class ControllerFixture {
         let arguments =
             (["listeners=CONTROLLER://127.0.0.1:\(port)", "log.dir=\(directory)"] + settings)
             .flatMap { ["--override", $0] }
-        let world = World.posix(log: CollectedLog())
+        let world = World.posix(log: RootLogger(CollectedLog()))
         if let clusterID {
             let parsed = command.parse(arguments + ["--format", clusterID] + format)
             guard case .format(let format) = parsed else {

@@ -160,7 +160,8 @@ struct GroupSettingsTests {
         }
         #expect(try names(client.call(request, version: 1)) == ["32 g", "32 h"])
         request.resourceTypes = []
-        #expect(try names(client.call(request, version: 1)) == ["2 t", "4 1", "32 g", "32 h"])
+        #expect(
+            try names(client.call(request, version: 1)) == ["2 t", "4 1", "8 1", "32 g", "32 h"])
         #expect(try names(client.call(request, version: 0)) == [])
         request.resourceTypes = [32, 5]
         let refused = try client.call(request, version: 1)

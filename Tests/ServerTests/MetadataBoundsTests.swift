@@ -81,8 +81,8 @@ struct MetadataBoundsTests {
         var request = CreateTopicsRequest()
         request.topics = [topic]
         let refused = try client.call(request).topics[0]
-        #expect(refused.errorCode == ErrorCode.invalidRequest.rawValue)
-        #expect(refused.errorMessage?.contains("the broker") == true)
+        #expect(refused.errorCode == ErrorCode.topicAlreadyExists.rawValue)
+        #expect(try metadata("__transaction_state").partitions.count == 2)
     }
 
     @Test("making a topic costs the same beside three thousand others")

@@ -70,8 +70,13 @@ extension Admin {
     }
 
     /// All settings of one owner, in the order of their names. A broker tells its own only.
-    package func settings(of owner: SettingOwner) async throws -> [Setting] {
-        let request = Self.question([owner])
+    ///
+    /// - Parameter names: only these, also those that are left out while they are unset.
+    package func settings(
+        of owner: SettingOwner, named names: [String]? = nil
+    ) async throws -> [Setting] {
+        var request = Self.question([owner])
+        request.resources[0].configurationKeys = names
         @Sendable func read(_ response: DescribeConfigsResponse) throws -> [Setting] {
             let result = response.results.first
             try Self.check(owner, result.map { ($0.errorCode, $0.errorMessage) })
@@ -79,6 +84,23 @@ extension Admin {
         }
         if case .broker(let id) = owner { return try await ask(request, at: id, read) }
         return try await ask(request, read)
+    }
+
+    /// The names of the subscriptions to client metrics (KIP-714). None if the cluster is too old for them.
+    package func clientMetricsSubscriptions() async throws -> [String] {
+        let type: Int8 = 16
+        do {
+            // Version 0 lists nothing else, and has no types.
+            return try await ask(ListConfigResourcesRequest()) { response in
+                if let error = ClientError(response.errorCode, "client metrics", reason: nil) {
+                    throw error
+                }
+                return response.configResources.filter { $0.resourceType == type }
+                    .map(\.resourceName).sorted()
+            }
+        } catch ClientError.unsupported {
+            return []
+        }
     }
 
     private static func question(_ owners: [SettingOwner]) -> DescribeConfigsRequest {

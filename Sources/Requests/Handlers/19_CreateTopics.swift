@@ -9,12 +9,10 @@ extension CreateTopicsRequest: ForwardedRequest {
     package static var firstThrottledVersion: Int16? { 6 }
     package var limitMilliseconds: Int64 { max(Int64(timeoutMs), 1000) }
 
-    /// Only a broker may create the topics of coordinators.
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<CreateTopicsResponse> {
-        machine.createTopics(
-            self, context, isOfBroker: !origin.isClient, forwarding: origin.forwarding)
+        machine.createTopics(self, context, forwarding: origin.forwarding)
     }
 
     package func refused(_ refusal: Refusal) -> CreateTopicsResponse {

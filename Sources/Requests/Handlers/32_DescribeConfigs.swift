@@ -1,7 +1,6 @@
 internal import ApusCoordination
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
 
@@ -9,8 +8,10 @@ internal import ApusWireProtocol
 ///
 /// - Of topics, of this broker, of all brokers (a broker with an empty name), and of single groups
 ///   (KIP-848), also of groups that do not exist.
-/// - There are neither loggers nor subscriptions to client metrics: they are described as without
-///   settings. Other types of resources are refused with INVALID_REQUEST.
+/// - Of a daemon's one logger (KIP-412). A controller describes itself as a broker does (KIP-919).
+/// - A broker's throttle rates are left out while they are unset, unless the request names them.
+/// - There are no subscriptions to client metrics: they are described as without settings.
+///   Other types of resources are refused with INVALID_REQUEST.
 /// - A resource that is named again is passed over. A request for more than a million resources and
 ///   settings, or than `memory.max` has room for, closes its connection.
 struct DescribeConfigsHandler: RequestHandler {
@@ -18,8 +19,9 @@ struct DescribeConfigsHandler: RequestHandler {
     /// Each resource has dozens of settings.
     static let elementsOnLoop = 20
 
-    let view: CurrentView
+    let image: @Sendable () -> MetadataImage
     let broker: BrokerConfiguration
+    var logger: RootLogger?
     /// How many resources and settings one answer may hold. A setting takes about 300 bytes, and the
     /// name of a group that does not exist is short.
     var entryLimit = 1_000_000
@@ -31,7 +33,7 @@ struct DescribeConfigsHandler: RequestHandler {
     }
 
     func handle(_ request: DescribeConfigsRequest, _ call: Call<DescribeConfigsResponse>) {
-        let image = view.now.image
+        let image = image()
         var response = DescribeConfigsResponse()
         var named = NamedOnce<ResourceKey>()
         var entryCount = 0
@@ -46,7 +48,7 @@ struct DescribeConfigsHandler: RequestHandler {
                 // None named, as null, stands for all.
                 let wanted = (resource.configurationKeys ?? []).exactSet
                 result.configs = try entries(of: resource, in: image, settings)
-                    .filter { wanted.isEmpty || wanted.contains($0.name) }
+                    .filter { wanted.isEmpty ? !$0.isUnsetThrottle : wanted.contains($0.name) }
                     .map { $0.described(for: request) }
             } catch {
                 result.fail(error)
@@ -83,7 +85,8 @@ struct DescribeConfigsHandler: RequestHandler {
             return settings.entries
         case .brokerLogger:
             try requireThisBroker(name)
-            return []
+            return logger.map { [ConfigurationEntry(logger: RootLogger.name, level: $0.level)] }
+                ?? []
         case .clientMetrics:
             if name.isEmpty { throw Refusal(.invalidRequest, "a subscription's name is expected") }
             return []

@@ -1,10 +1,67 @@
 package import ApusCoordination
 internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusSettings
 package import ApusWireProtocol
 
 /// IncrementalAlterConfigs, versions 0 and 1 (KIP-339): set, delete, append to and subtract from
 /// settings of topics, brokers and single groups (KIP-848). Topic settings take effect before the
 /// answer goes out, those of a group with each member's next heartbeat.
+///
+/// The node that is asked changes its own log level (KIP-412). The controller decides the rest.
+struct IncrementalAlterConfigsHandler: RequestHandler {
+    typealias Outcome = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
+    static var versions: ClosedRange<Int16> { IncrementalAlterConfigsRequest.versions }
+
+    let controller: any ControllerAccess
+    let node: BrokerID
+    /// nil in a node that a program embeds.
+    let logger: RootLogger?
+
+    func handle(
+        _ request: IncrementalAlterConfigsRequest, _ call: Call<IncrementalAlterConfigsResponse>
+    ) {
+        var rest = request
+        rest.resources.removeAll { $0.isOfLoggers }
+        let own = request.resources.filter(\.isOfLoggers).map {
+            alterLoggers($0, validateOnly: request.validateOnly)
+        }
+        if rest.resources.isEmpty, !own.isEmpty { return call.answer(.with { $0.responses = own }) }
+        let origin = RequestOrigin(version: call.version, client: call.client)
+        controller.call(rest, from: origin) { [rest] result in
+            var response =
+                switch result {
+                case .success(let response): response
+                case .failure(let refusal): rest.refused(refusal)
+                }
+            response.responses += own
+            call.answer(response)
+        }
+    }
+
+    private func alterLoggers(
+        _ resource: IncrementalAlterConfigsRequest.AlterConfigsResource, validateOnly: Bool
+    ) -> Outcome {
+        do throws(Refusal) {
+            guard resource.resourceName == "\(node)" else {
+                throw Refusal(
+                    .invalidRequest, "This is node \(node), and it changes only its own log level.")
+            }
+            guard let logger else {
+                throw Refusal(.invalidRequest, "The program that embeds this node owns its log.")
+            }
+            try logger.alter(resource.configs, validateOnly: validateOnly)
+            return Outcome(resource.resourceType, resource.resourceName, nil)
+        } catch {
+            return Outcome(resource.resourceType, resource.resourceName, error)
+        }
+    }
+}
+
+extension IncrementalAlterConfigsRequest.AlterConfigsResource {
+    fileprivate var isOfLoggers: Bool { resourceType == ConfigResourceType.brokerLogger.rawValue }
+}
+
 extension IncrementalAlterConfigsRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
@@ -14,5 +71,21 @@ extension IncrementalAlterConfigsRequest: ForwardedRequest {
 
     package func refused(_ refusal: Refusal) -> IncrementalAlterConfigsResponse {
         .with { $0.responses = resources.map { .init($0.resourceType, $0.resourceName, refusal) } }
+    }
+}
+
+extension Route {
+    /// The routes for settings whose responses depend on the node that is asked, broker or controller.
+    static func ofSettings(
+        of node: BrokerConfiguration, _ controller: any ControllerAccess, _ log: any LogSink,
+        image: @escaping @Sendable () -> MetadataImage
+    ) -> [Route] {
+        let logger = log as? RootLogger
+        return [
+            Route(DescribeConfigsHandler(image: image, broker: node, logger: logger)),
+            Route(
+                IncrementalAlterConfigsHandler(
+                    controller: controller, node: node.nodeID, logger: logger)),
+        ]
     }
 }

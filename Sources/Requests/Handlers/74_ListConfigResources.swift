@@ -4,9 +4,9 @@ internal import ApusReplication
 internal import ApusWireProtocol
 
 /// ListConfigResources, versions 0 and 1 (KIP-1142): what settings can be asked for, by type. All
-/// topics and brokers, and the groups that have settings of their own. Version 0 is
-/// ListClientMetricsResources (KIP-714); neither such resources nor loggers are there, so none are
-/// listed. A type that does not exist refuses the request with UNSUPPORTED_VERSION.
+/// topics, brokers and their loggers, and the groups that have settings of their own. Version 0 is
+/// ListClientMetricsResources (KIP-714), which lists only subscriptions that Kafka has recorded.
+/// A type that does not exist refuses the request with UNSUPPORTED_VERSION.
 struct ListConfigResourcesHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
 
@@ -38,8 +38,7 @@ struct ListConfigResourcesHandler: RequestHandler {
     private func names(of type: ConfigResourceType, in image: MetadataImage) -> [String] {
         switch type {
         case .topic: image.topicsByName.map(\.name)
-        case .broker: image.brokers.keys.map { "\($0)" }
-        case .brokerLogger: []
+        case .broker, .brokerLogger: image.brokers.keys.map { "\($0)" }
         case .clientMetrics, .group:
             image.configuredResources.filter { $0.type == type }.map(\.name)
         }

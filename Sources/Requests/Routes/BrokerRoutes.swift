@@ -57,14 +57,12 @@ package enum BrokerRoutes {
             controller.route(DeleteTopicsRequest.self),
             Route(DeleteRecordsHandler(view: view)),
             Route(OffsetForLeaderEpochHandler(view: view)),
-            Route(DescribeConfigsHandler(view: view, broker: configuration)),
             controller.route(AlterConfigsRequest.self),
             Route(AlterReplicaLogDirsHandler(moves: moves)),
             Route(
                 DescribeLogDirsHandler(view: view, storage: storage, moves: moves, report: report)),
             controller.route(CreatePartitionsRequest.self),
             controller.route(ElectLeadersRequest.self),
-            controller.route(IncrementalAlterConfigsRequest.self),
             controller.route(AlterPartitionReassignmentsRequest.self),
             controller.route(ListPartitionReassignmentsRequest.self),
             Route(DescribeQuorumHandler(quorum: quorum, peers: peers)),
@@ -86,6 +84,7 @@ package enum BrokerRoutes {
         ]
         let routes =
             clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
+            + Route.ofSettings(of: configuration, controller, world.log) { view.now.image }
             + groupRoutes(coordinators, shares, view)
             + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)

@@ -2,13 +2,14 @@ package import ApusCoordination
 internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
+package import ApusSettings
 internal import ApusWireProtocol
 
 /// What is served on the listeners for controllers and brokers of the quorum.
 package enum ControllerRoutes {
     package static func router(
         quorum: QuorumDriver, feed: MetadataFeed, controller: ControllerDriver, clusterID: String,
-        access: AccessGuard?, log: any LogSink
+        configuration: BrokerConfiguration, access: AccessGuard?, log: any LogSink
     ) -> RequestRouter {
         let founders = quorum.log.founders
         func quorumRoute<Request: QuorumMessage>(_: Request.Type) -> Route {
@@ -45,7 +46,6 @@ package enum ControllerRoutes {
                 }),
             adminRoute(DeleteTopicsRequest.self),
             adminRoute(CreatePartitionsRequest.self), adminRoute(AlterConfigsRequest.self),
-            adminRoute(IncrementalAlterConfigsRequest.self),
             adminRoute(UnregisterBrokerRequest.self), adminRoute(ElectLeadersRequest.self),
             adminRoute(AlterPartitionReassignmentsRequest.self),
             adminRoute(ListPartitionReassignmentsRequest.self),
@@ -54,7 +54,8 @@ package enum ControllerRoutes {
             Route(EnvelopeHandler(controller: controller, quorum: quorum, clusterID: clusterID)),
         ]
         let rules = Route.ofAccessRules(controller, isGuarded: access != nil) { feed.image }
-        return router(routes + rules, image: { feed.image }, access: access, log: log)
+        let settings = Route.ofSettings(of: configuration, controller, log) { feed.image }
+        return router(routes + rules + settings, image: { feed.image }, access: access, log: log)
     }
 
     /// For a controller that has no cluster yet.

@@ -121,11 +121,14 @@ final class MetadataMember: Sendable {
                 failed("this controller cannot join: \(SupportedFeatures.refusal(of: feature))")
             }
         }
-        serve(bound, world.log)
+        serve(bound, configuration, world.log)
         isReady = true
     }
 
-    private func serve(_ listeners: [any ApusNetworking.Listener], _ log: any LogSink) {
+    private func serve(
+        _ listeners: [any ApusNetworking.Listener], _ configuration: BrokerConfiguration,
+        _ log: any LogSink
+    ) {
         guard let presence else { return }
         // A controller that is still catching up may lack a denial.
         let access = security.accessGuard { [feed, controller] in
@@ -134,7 +137,7 @@ final class MetadataMember: Sendable {
         }
         let router = ControllerRoutes.router(
             quorum: quorum, feed: feed, controller: controller, clusterID: quorum.log.clusterID,
-            access: access, log: log)
+            configuration: configuration, access: access, log: log)
         for listener in listeners {
             listener.accept { [security] in security.handler(of: $0, router) }
         }
@@ -174,10 +177,7 @@ extension ControllerSettings {
             defaultReplicationFactor: configuration.defaultReplicationFactor,
             minimumInSync: configuration.topicDefaults.minInSyncReplicas,
             topicDeletionEnabled: configuration.deleteTopicsEnabled,
-            internalReplicationFactors: Dictionary(
-                uniqueKeysWithValues: configuration.coordinatorTopics.map {
-                    ($0.name, $0.replicationFactor)
-                }),
+            internalTopics: configuration.coordinatorTopics,
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
             initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all)

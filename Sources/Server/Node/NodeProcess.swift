@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRequests
 internal import ApusSettings
 internal import Synchronization
 
@@ -67,7 +68,7 @@ package enum NodeProcess {
             return 1
         }
         defer { log.flush() }
-        let world = World.posix(log: log)
+        let world = World.posix(log: RootLogger(log))
         for warning in warnings { world.log(.warn, warning) }
         let failure = Guarded<String?>(nil)
         let isStarted = Atomic<Bool>(false)

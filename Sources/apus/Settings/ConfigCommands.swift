@@ -60,7 +60,12 @@ struct ConfigGet: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let known = try await session.admin.settings(of: owner)
+        var known = try await session.admin.settings(of: owner)
+        let unlisted = names.subtracting(known.map(\.name.exact))
+        if !unlisted.isEmpty {
+            known += try await session.admin.settings(of: owner, named: unlisted.sortedTexts)
+            known.sort { $0.name < $1.name }
+        }
         if let unknown = names.subtracting(known.map(\.name.exact)).min()?.text {
             let meant = unknown.suggestion(among: known.map(\.name))
             throw ClientError.invalid(

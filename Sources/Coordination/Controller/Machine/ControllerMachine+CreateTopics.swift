@@ -11,13 +11,12 @@ extension ControllerMachine {
     /// Topics made on first use come through here too. With `validateOnly` the answer is the same
     /// but for the topic ids, and there are no records.
     ///
-    /// - Parameters:
-    ///   - isOfBroker: only brokers may create the topics that they keep for themselves.
-    ///   - forwarding: a topic that an earlier attempt created is reported as created.
+    /// - Parameter forwarding: a topic that an earlier attempt created is reported as created.
     package func createTopics(
-        _ request: CreateTopicsRequest, _ context: DecisionContext, isOfBroker: Bool = false,
-        forwarding: Forwarding? = nil
+        _ request: CreateTopicsRequest, _ context: DecisionContext, forwarding: Forwarding? = nil
     ) -> Decision<CreateTopicsResponse> {
+        var request = request
+        request.topics = request.topics.map(withInternalDefaults)
         var response = CreateTopicsResponse()
         var records: [MetadataRecord] = []
         let duplicates = repeated(in: request.topics.lazy.map(\.name.exact))
@@ -38,7 +37,7 @@ extension ControllerMachine {
                         plan(of: existing).result(for: topic.name, hidingID: false))
                     continue
                 }
-                try checkNewName(topic.name, planned, isOfBroker: isOfBroker)
+                try checkNewName(topic.name, planned)
                 let plan = try self.plan(topic, context, forwarding)
                 guard records.count + plan.records.count <= Self.topicRecordLimit else {
                     throw Refusal(
@@ -57,6 +56,27 @@ extension ControllerMachine {
         return Decision(response, records: request.validateOnly ? [] : records)
     }
 
+    /// What a request leaves open of a coordinators' topic is as if a broker had created it. With the
+    /// defaults of ordinary topics, retention would delete the coordinators' state.
+    private func withInternalDefaults(
+        _ topic: CreateTopicsRequest.CreatableTopic
+    ) -> CreateTopicsRequest.CreatableTopic {
+        guard let design = settings.internalTopics.first(where: { $0.name == topic.name }) else {
+            return topic
+        }
+        let defaults = design.creation(brokers: image.brokers.keys.count { image.isActive($0) })
+        var topic = topic
+        if topic.assignments.isEmpty {
+            if topic.numPartitions == -1 { topic.numPartitions = defaults.numPartitions }
+            if topic.replicationFactor == -1 {
+                topic.replicationFactor = defaults.replicationFactor
+            }
+        }
+        let given = topic.configs.map(\.name).exactSet
+        topic.configs += defaults.configs.filter { !given.contains($0.name) }
+        return topic
+    }
+
     /// Topics of the same request that will exist if it is committed.
     private struct PlannedNames {
         var byConfusionKey: [ExactString: String] = [:]
@@ -66,20 +86,13 @@ extension ControllerMachine {
         }
     }
 
-    private func checkNewName(
-        _ name: String, _ planned: PlannedNames, isOfBroker: Bool
-    ) throws(Refusal) {
+    private func checkNewName(_ name: String, _ planned: PlannedNames) throws(Refusal) {
         if let problem = TopicName.problem(with: name) {
             throw Refusal(.invalidTopicException, problem)
         }
         if name == TopicName.clusterMetadata {
             throw Refusal(
                 .invalidRequest, "'\(name)' is reserved for the metadata log.")
-        }
-        if TopicName.isInternal(name), !isOfBroker {
-            throw Refusal(
-                .invalidRequest,
-                "'\(name)' is an internal topic: the broker creates it when it first needs it.")
         }
         if image.topicIDs[name] != nil {
             throw Refusal(.topicAlreadyExists, "Topic '\(name)' already exists.")

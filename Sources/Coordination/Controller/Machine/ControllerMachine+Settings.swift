@@ -96,13 +96,14 @@ extension ControllerMachine {
                     "'\(key.name)' is not a broker: a node id is expected, or nothing for the "
                         + "defaults of all brokers.")
             }
-            guard image.broker(BrokerID(id)) != nil else {
-                throw Refusal(.brokerIdNotRegistered, "Broker \(id) is not registered.")
+            guard image.broker(BrokerID(id)) != nil || image.controllers[BrokerID(id)] != nil else {
+                throw Refusal(
+                    .brokerIdNotRegistered, "No broker or controller \(id) is registered.")
             }
         case .brokerLogger:
             throw Refusal(
                 .invalidRequest,
-                "Log levels are changed on the broker itself and not stored in the cluster.")
+                "A log level is changed with IncrementalAlterConfigs, at the node itself.")
         case .clientMetrics, .group:
             guard 1...MetadataLogCodec.stringLimit ~= key.name.text.utf8.count else {
                 throw Refusal(

@@ -81,7 +81,8 @@ extension ControllerMachine {
         let live = image.brokers.values.filter { $0.isActive && !image.isCordoned($0) }
         var grown: [String] = []
         var records: [MetadataRecord] = []
-        for (name, wanted) in settings.internalReplicationFactors.sorted(by: { $0.key < $1.key }) {
+        for design in settings.internalTopics.sorted(by: { $0.name < $1.name }) {
+            let (name, wanted) = (design.name, design.replicationFactor)
             guard let topic = image.topic(named: name) else { continue }
             let count = min(Int(wanted), live.count)
             let minimum =

@@ -66,8 +66,8 @@ package struct ControllerSettings: Sendable {
     package let topicDeletionEnabled: Bool
     /// The cluster is one process, which no other node can reach.
     package var isAlone = false
-    /// How many replicas each internal topic is to have, once there are as many brokers. The names are ASCII.
-    package let internalReplicationFactors: [String: Int16]
+    /// What the coordinators' topics are to be like, once there are enough brokers.
+    package let internalTopics: [CoordinatorTopic]
     /// The level that a new cluster starts at.
     package let initialMetadataVersion: MetadataVersion
     /// Other features that a new cluster starts with.
@@ -81,7 +81,7 @@ package struct ControllerSettings: Sendable {
     package init(
         defaultPartitionCount: Int32 = 1, defaultReplicationFactor: Int16 = 1,
         minimumInSync: Int = 1, topicDeletionEnabled: Bool = true,
-        internalReplicationFactors: [String: Int16] = [:],
+        internalTopics: [CoordinatorTopic] = [],
         initialMetadataVersion: MetadataVersion = .initial,
         initialFeatures: [FeatureLevel] = [], initialCredentials: [UserScramCredentialRecord] = [],
         supportedFeatures: [FeatureRange] = [MetadataVersion.supportedFeature]
@@ -92,7 +92,7 @@ package struct ControllerSettings: Sendable {
         self.defaultReplicationFactor = defaultReplicationFactor
         self.minimumInSync = minimumInSync
         self.topicDeletionEnabled = topicDeletionEnabled
-        self.internalReplicationFactors = internalReplicationFactors
+        self.internalTopics = internalTopics
         self.initialMetadataVersion = initialMetadataVersion
         self.initialFeatures = initialFeatures
         self.initialCredentials = initialCredentials
