@@ -43,6 +43,14 @@ internal import Testing
             findings.first?.action == "Lower it with 'apus feature downgrade streams.version=0'.")
     }
 
+    @Test("each subscription to client metrics gets a note")
+    func clientMetrics() {
+        var survey = survey()
+        survey.clientMetrics = ["producers"]
+        #expect(lines(survey).count == 1)
+        #expect(lines(survey).allSatisfy { $0.hasPrefix("note") && $0.contains("producers") })
+    }
+
     @Test("ZooKeeper and metadata versions outside the range are blockers")
     func metadataVersions() {
         let surveys = [

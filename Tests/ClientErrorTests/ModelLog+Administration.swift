@@ -25,6 +25,8 @@ extension ModelLog {
         case .addRaftVoter: make { $0.errorCode = codes.whole } as AddRaftVoterResponse
         case .removeRaftVoter: make { $0.errorCode = codes.whole } as RemoveRaftVoterResponse
         case .describeLogDirs: make { $0.errorCode = codes.whole } as DescribeLogDirsResponse
+        case .listConfigResources:
+            make { $0.errorCode = codes.whole } as ListConfigResourcesResponse
         case .describeClientQuotas:
             make { $0.errorCode = codes.whole } as DescribeClientQuotasResponse
         case .describeUserScramCredentials:

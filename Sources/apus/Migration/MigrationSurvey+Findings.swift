@@ -9,7 +9,7 @@ extension MigrationSurvey {
     /// - Parameter checked: the nodes whose files were read. Of the others only single settings are checked.
     func findingsForApus(withFilesOf checked: [BrokerID]) -> [MigrationFinding] {
         featureFindings + streamsFindings + brokerFindings(checked) + topicFindings
-            + restartFindings
+            + clientMetricsFindings + restartFindings
     }
 
     /// What stands in the way of Kafka 4.3.
@@ -76,6 +76,15 @@ extension MigrationSurvey {
     }
 
     // MARK: Settings
+
+    private var clientMetricsFindings: [MigrationFinding] {
+        clientMetrics.map { name in
+            .note(
+                .cluster,
+                "Apus does not collect client metrics (KIP-714), so the subscription \(name) gets none",
+                "Collect these metrics from the clients themselves.")
+        }
+    }
 
     private func brokerFindings(_ checked: [BrokerID]) -> [MigrationFinding] {
         let unread = MigrationFinding.note(

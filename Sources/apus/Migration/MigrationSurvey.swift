@@ -42,6 +42,8 @@ struct MigrationSurvey {
     var allBrokers: [Given] = []
     var topics: [Topic] = []
     var groups: [Group] = []
+    /// The names of the subscriptions to client metrics.
+    var clientMetrics: [String] = []
     /// Questions that were not answered.
     var failures: [String] = []
 }
@@ -59,6 +61,7 @@ extension MigrationSurvey {
             voters = await ask(session) { try await $0.quorum().voters.count }
         }
         allBrokers = await settings(of: .allBrokers, session)
+        clientMetrics = await ask(session) { try await $0.clientMetricsSubscriptions() } ?? []
         for broker in metadata.brokers {
             brokers.append((broker.id, await settings(of: .broker(broker.id), session)))
         }
