@@ -41,6 +41,50 @@ import Testing
         await cluster.run(words, at: cluster.nodes[1]?.listeners[0].port ?? 0)
     }
 
+    /// The throttles of topic t and of the brokers, as `name=value`.
+    private func throttles() async throws -> [String] {
+        var found: [String] = []
+        for owner in [("--topic", "t"), ("--broker", "1"), ("--broker", "2"), ("--broker", "3")] {
+            found += try await cluster.apus("config", "get", owner.0, owner.1, of: 1)
+                .map { "\($0["name"] ?? "")=\($0["value"] ?? "")" }
+                .filter { $0.contains("throttled") }
+        }
+        return found
+    }
+
+    @Test(
+        "a throttle holds a move, can be changed, and goes with the move", arguments: [false, true])
+    func throttle(cancels: Bool) async throws {
+        try await createTopic()
+        let leader = Int(try cluster.connect(to: 1).partitions(of: "t")[0].leaderId)
+        let (client, value) = (
+            try cluster.connect(to: leader), String(repeating: "x", count: 900_000)
+        )
+        for _ in 0..<4 { try eventually { try client.produce("t", batch([value])).errorCode == 0 } }
+        try await setCordon(of: "3", to: "")
+        let port = cluster.nodes[1]?.listeners[0].port ?? 0
+        let move = ["partition", "reassign", "t:0", "--replicas", "3", "--execute"]
+        let stop = StopRequest()
+        stop.make()
+        let interrupted = await cluster.run(move + ["--throttle", "1kB"], at: port, stop: stop)
+        #expect(interrupted.code == .failed && interrupted.errors.contains("--throttle 1000"))
+        try await settle { try await throttles().count == 8 }
+        let set = try await throttles()
+        #expect(set.contains("follower.replication.throttled.replicas=0:3"))
+        #expect(set.contains("leader.replication.throttled.replicas=0:1,0:2"))
+        #expect(set.count { $0.hasSuffix("rate=1000") } == 6)
+        #expect(try await cluster.apus("partition", "reassignments", of: 1).count == 1)
+
+        let words = cancels ? ["--cancel"] : ["--throttle", "1GB"]
+        let end = await cluster.run(["partition", "reassign", "--execute"] + words, at: port)
+        #expect(end.code == .success && end.errors.contains("throttle is removed"), "\(end)")
+        try await settle { try await throttles().isEmpty }
+        try await settle { try await held() == [6, 6, cancels ? 0 : 1] }
+        let unset = try await cluster.apus(
+            "config", "get", "--broker", "1", "leader.replication.throttled.rate", of: 1)
+        #expect(unset.map { $0["source"] as? String } == ["default"])
+    }
+
     @Test("the balancer fills a broker once it is on, and says why")
     func fill() async throws {
         try await createTopic()

@@ -23,11 +23,12 @@ extension ClusterFixture {
     ///
     /// - Parameter timeout: long by default, because other tests may keep all threads busy.
     func run(
-        _ words: [String], at port: some BinaryInteger, timeout: String = "10m"
+        _ words: [String], at port: some BinaryInteger, timeout: String = "10m",
+        stop: StopRequest = StopRequest()
     ) async -> (code: ExitCode, output: String, errors: String) {
         let shell = Shell(
             files: PosixFileSystem(), input: Input(.memory([])), output: Output(.memory),
-            errors: Output(.memory), workingDirectory: "/")
+            errors: Output(.memory), workingDirectory: "/", stop: stop)
         let address = [
             "--timeout", timeout, "--bootstrap-server", "127.0.0.1:\(port)",
         ]

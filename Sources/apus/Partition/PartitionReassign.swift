@@ -16,6 +16,9 @@ struct PartitionReassign: ClusterCommand {
                                   after a broker was added
           --file FILE             the JSON file that kafka-reassign-partitions.sh takes
           --cancel                cancels reassignments in progress
+          --throttle RATE         copies at most RATE bytes a second per broker, waits
+                                  for the moves, and removes the throttle. Alone, it
+                                  does so for the reassignments in progress
           --execute               applies the change; the default is a dry run
 
           $ apus partition reassign --drain 3
@@ -25,22 +28,34 @@ struct PartitionReassign: ClusterCommand {
     static let options = [
         Option("--drain", "BROKER", repeats: true), Option("--to", "BROKER,..."),
         Option("--replicas", "N"), Option("--balance"), Option("--file", "FILE"),
-        Option("--cancel"), Option("--execute"),
+        Option("--cancel"), Option("--throttle", "RATE"), Option("--execute"),
     ]
 
     private enum Change {
         case wish(ReassignmentPlan.Wish)
         case file(String)
         case cancel
+        /// Only the throttle of what is in progress.
+        case none
     }
 
     private let change: Change
     private let selections: [PartitionSelection]
     private let executes: Bool
+    private let bytesPerSecond: Int64?
 
     init(_ options: Options) throws(UsageError) {
         selections = try options.partitionSelections()
         executes = options.has("--execute")
+        bytesPerSecond = try options.text("--throttle").map { text throws(UsageError) in
+            guard let rate = Quantity.value(text).flatMap({ Int64(exactly: $0) }) else {
+                throw UsageError(reason: "--throttle \(text): bytes a second expected, like 10MB")
+            }
+            if options.has("--cancel") {
+                throw UsageError(reason: "--cancel copies nothing, so it takes no --throttle")
+            }
+            return rate
+        }
         var wish = ReassignmentPlan.Wish()
         wish.drained = Set(
             try options.texts("--drain").map { text throws(UsageError) in
@@ -60,6 +75,7 @@ struct PartitionReassign: ClusterCommand {
         case (true, nil, false): change = .wish(wish)
         case (false, let file?, false) where selections.isEmpty: change = .file(file)
         case (false, nil, true): change = .cancel
+        case (false, nil, false) where bytesPerSecond != nil: change = .none
         default:
             throw UsageError(
                 reason:
@@ -77,8 +93,58 @@ struct PartitionReassign: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let known = try await session.cluster.describe(topics: nil, by: session.deadline)
+        let meant = try selections.partitions(in: known)
+        let plan = try await plan(for: meant, session)
+        guard executes, let bytesPerSecond else {
+            let code = try await plan.run(session, executes: executes)
+            if executes, plan.cancels { await releaseThrottle(of: plan, session) }
+            return code
+        }
+        var throttle = ReassignmentThrottle(session, partitions: Set(plan.steps.map(\.partition)))
+        var code = ExitCode.success
+        do {
+            try await throttle.apply(bytesPerSecond: bytesPerSecond, to: plan.steps)
+            // Sending a target again would restart a move that has ended meanwhile.
+            if case .none = change {
+                throttle.include(meant)
+            } else {
+                code = try await plan.run(session, executes: true)
+            }
+            if !plan.steps.isEmpty {
+                session.note("waiting for the moves to end, to remove the throttle")
+            }
+            if try await throttle.waitForMoves() {
+                if try await throttle.release() { session.note("the throttle is removed") }
+                return code
+            }
+            code = .failed
+        } catch {
+            code = session.say(error)
+        }
+        session.note(
+            "the throttle may still be set; apus partition reassign --throttle \(bytesPerSecond) "
+                + "--execute removes it once the moves have ended")
+        return code
+    }
+
+    private func plan(
+        for partitions: [TopicPartition], _ session: ClusterSession
+    ) async throws -> ReassignmentPlan {
         switch change {
-        case .cancel: return try await cancel(known, session)
+        case .cancel, .none:
+            let meant = Set(partitions)
+            let moves = try await session.admin.reassignments().filter {
+                meant.contains($0.partition)
+            }
+            let cancels = bytesPerSecond == nil
+            let steps = moves.map { move in
+                let original = move.replicas.filter { !move.adding.contains($0) }
+                let target = move.replicas.filter { !move.removing.contains($0) }
+                return ReassignmentPlan.Step(
+                    partition: move.partition, current: cancels ? move.replicas : original,
+                    target: cancels ? original : target)
+            }
+            return ReassignmentPlan(steps, cancels: cancels)
         case .file(let path):
             let targets = try ReassignmentFile.read(path, session.shell.files)
             try await session.admin.brokers().map(\.id).check(Set(targets.values.joined()))
@@ -87,26 +153,21 @@ struct PartitionReassign: ClusterCommand {
                 guard let current = current[id] else { throw ClientError.missing(.partition(id)) }
                 return ReassignmentPlan.Step(partition: id, current: current, target: target)
             }
-            return try await ReassignmentPlan(steps).run(session, executes: executes)
+            return ReassignmentPlan(steps)
         case .wish(let wish):
-            let plan = try ReassignmentPlan(
-                wish, for: try selections.partitions(in: known),
-                in: try await session.layout(ReplicaSizes(session)))
-            return try await plan.run(session, executes: executes)
+            return try ReassignmentPlan(
+                wish, for: partitions, in: try await session.layout(ReplicaSizes(session)))
         }
     }
 
-    private func cancel(
-        _ known: ClusterMetadata, _ session: ClusterSession
-    ) async throws -> ExitCode {
-        let meant = Set(try selections.partitions(in: known))
-        let steps = try await session.admin.reassignments().filter { meant.contains($0.partition) }
-            .map { one in
-                ReassignmentPlan.Step(
-                    partition: one.partition, current: one.replicas,
-                    target: one.replicas.filter { !one.adding.contains($0) })
-            }
-        return try await ReassignmentPlan(steps, cancels: true).run(session, executes: executes)
+    /// A user who may cancel moves need not be allowed to read settings, so a failure is only a warning.
+    private func releaseThrottle(of plan: ReassignmentPlan, _ session: ClusterSession) async {
+        let throttle = ReassignmentThrottle(session, partitions: Set(plan.steps.map(\.partition)))
+        do {
+            if try await throttle.release() { session.note("the throttle is removed") }
+        } catch {
+            session.note("could not check for a throttle to remove: \(error)")
+        }
     }
 }
 
