@@ -2,8 +2,11 @@ internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings
 
-/// The HTTP listener of `metrics.listener`: GET /metrics for Prometheus, GET /healthz for
-/// whoever watches the process.
+/// The HTTP listener of `metrics.listener`: GET /metrics for Prometheus, and three checks for
+/// whoever watches the process:
+/// - /livez fails only if a restart may help, so not while the node starts or stops;
+/// - /healthz succeeds while it serves;
+/// - /readyz succeeds once it has also caught up (`Readiness`).
 ///
 /// States: *starting* (it listens; everything but the truth about that is still to come),
 /// *serving*, *stopping*. Callable from any thread.
@@ -68,8 +71,10 @@ extension MetricsEndpoint: HTTPService {
         to request: HTTPRequest, on _: any Connection,
         _ completion: @escaping @Sendable (HTTPResponse) -> Void
     ) {
-        guard ["/metrics", "/healthz"].contains(request.path) else {
-            return completion(.line(.notFound, "There is nothing here: try /metrics or /healthz."))
+        guard ["/metrics", "/healthz", "/livez", "/readyz"].contains(request.path) else {
+            return completion(
+                .line(
+                    .notFound, "There is nothing here: try /metrics, /healthz, /livez or /readyz."))
         }
         guard ["GET", "HEAD"].contains(request.method) else {
             var response = HTTPResponse.line(.methodNotAllowed, "Only GET and HEAD are supported.")
@@ -77,6 +82,8 @@ extension MetricsEndpoint: HTTPService {
             return completion(response)
         }
         switch state.withLock({ $0 }) {
+        case .starting where request.path == "/livez", .stopping where request.path == "/livez":
+            completion(.line(.ok, "ok"))
         case .starting: completion(.line(.unavailable, "The node is starting."))
         case .stopping: completion(.line(.unavailable, "The node is stopping."))
         case .serving where request.path == "/metrics" && request.method == "HEAD":
@@ -86,6 +93,10 @@ extension MetricsEndpoint: HTTPService {
                 completion(
                     exposition.map { .scrape($0) }
                         ?? .line(.unavailable, "The background queue is full."))
+            }
+        case .serving(let source) where source.isHealthy && request.path == "/readyz":
+            source.readinessObstacle {
+                completion(.line($0 == nil ? .ok : .unavailable, $0 ?? "ok"))
             }
         case .serving(let source) where source.isHealthy: completion(.line(.ok, "ok"))
         case .serving: completion(.line(.unavailable, "No log directory can be used."))

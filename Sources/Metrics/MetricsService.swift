@@ -36,6 +36,7 @@ package struct MetricsService: Sendable {
             ScrapeSource(
                 node: node, meters: meters, storage: storage, controller: controller,
                 quorum: quorum, view: view, coordinators: coordinators, shares: shares,
+                readiness: Readiness(node: node, view: view),
                 processStart: ProcessUsage.start(storage.world)))
     }
 

@@ -104,7 +104,7 @@ extension ConfigurationKey {
         .init(
             "metrics.listener", .string, default: nil, .medium,
             """
-            The address of /metrics (for Prometheus) and /healthz, as host:port. It serves HTTP \
+            The address of /metrics (for Prometheus) and the health checks, as host:port. It serves HTTP \
             without authentication; https://host:port uses TLS with the settings ssl.* or \
             listener.name.metrics.ssl.*. Port 0 picks a free port, which is logged. If not set, no \
             metrics are collected. Apus only.

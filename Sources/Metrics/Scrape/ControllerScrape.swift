@@ -11,6 +11,8 @@ protocol MetricsSource: Sendable {
     var processStart: Int64? { get }
     /// Whether any log directory can be used.
     var isHealthy: Bool { get }
+    /// Calls `body` once, from any thread, with the reason why the node is not ready, or nil.
+    func readinessObstacle(_ body: @escaping @Sendable (String?) -> Void)
     /// Calls `body` once, from any thread; with nil when too much background work waits.
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void)
 }
@@ -25,6 +27,10 @@ struct ControllerScrape: MetricsSource {
     let processStart: Int64?
 
     var isHealthy: Bool { !storage.directories.allSatisfy(\.isOffline) }
+
+    func readinessObstacle(_ body: @escaping @Sendable (String?) -> Void) {
+        quorum.readinessObstacle(body)
+    }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
         let world = storage.world

@@ -18,10 +18,19 @@ struct ScrapeSource: MetricsSource {
     let view: CurrentView
     let coordinators: Coordinators
     let shares: ShareLeader
+    let readiness: Readiness
     let processStart: Int64?
 
     private var world: World { storage.world }
     var isHealthy: Bool { !storage.isAllOffline(view.now.settings) }
+
+    func readinessObstacle(_ body: @escaping @Sendable (String?) -> Void) {
+        if let obstacle = readiness.obstacle {
+            body(obstacle)
+        } else {
+            quorum.readinessObstacle(body)
+        }
+    }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
         coordinators.groups.overviews { groups in

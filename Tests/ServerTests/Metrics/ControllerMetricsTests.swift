@@ -18,5 +18,8 @@ import Testing
         #expect(scrape["process_open_fds"] ?? 0 > 0)
         let health = try HTTPClient(port: listener.port, of: fixture).ask("GET", "/healthz")
         #expect(health.status == 200)
+        try eventually {
+            try HTTPClient(port: listener.port, of: fixture).get("/readyz").status == 200
+        }
     }
 }
