@@ -47,6 +47,21 @@ struct KafkaScriptTests {
         #expect(await desk("kafka-cluster.sh cluster-id --config \(file)") == ["Cluster ID: \(id)"])
     }
 
+    @Test("Confluent's names work too, and cub waits for a number of brokers")
+    func confluent() async throws {
+        let desk = try Desk()
+        #expect(await desk("kafka-topics --create --topic a") == ["Created topic a."])
+        #expect(await desk("kafka-broker-api-versions").count > 1)
+        #expect(await desk("kafka-cluster cluster-id").count == 1)
+        // Not through the desk, which adds a time limit of its own.
+        func run(_ line: String) async -> ExitCode {
+            let words = "\(line) -b \(desk.broker.address)".split(separator: " ").map(String.init)
+            return await Apus.run(words, Shell.inMemory("/"))
+        }
+        #expect(await run("cub kafka-ready 1 600 -c \(try desk.file(.plain, []))") == .success)
+        #expect(await run("ub kafka-ready 2 1") == .failed)
+    }
+
     @Test(
         "other forms fail with 1 before they connect",
         arguments: [
@@ -55,6 +70,8 @@ struct KafkaScriptTests {
             ("kafka-topics.sh --delete --topic a.*", "patterns are not supported"),
             ("kafka-topics.sh --alter --topic a --config x=y", "cannot be combined"),
             ("kafka-cluster.sh unregister", "use apus broker"),
+            ("cub zk-ready localhost:1 5", "only kafka-ready"),
+            ("cub kafka-ready 1", "the seconds to wait"),
         ])
     func unsupported(line: String, reason: String) async {
         let shell = Shell.inMemory("/")

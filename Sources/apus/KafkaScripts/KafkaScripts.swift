@@ -2,6 +2,7 @@ internal import ApusClient
 internal import ApusPrimitives
 
 /// Stand-ins for the scripts of Kafka that health checks and setup steps call: `apus kafka-topics.sh …`.
+/// Confluent's images have them without `.sh`.
 ///
 /// Like the originals they wait for a broker that is starting, print what scripts search for, and exit
 /// with 1 after any failure.
@@ -13,9 +14,12 @@ enum KafkaScripts {
         let command: any ClusterCommand.Type
         var arguments = arguments
         switch word {
-        case "kafka-topics.sh": command = TopicsScript.self
-        case "kafka-broker-api-versions.sh": command = APIVersionsScript.self
-        case "kafka-cluster.sh":
+        case "cub", "ub":
+            (command, arguments) = (ReadyScript.self, ReadyScript.arguments(arguments))
+        case "kafka-topics.sh", "kafka-topics": command = TopicsScript.self
+        case "kafka-broker-api-versions.sh", "kafka-broker-api-versions":
+            command = APIVersionsScript.self
+        case "kafka-cluster.sh", "kafka-cluster":
             command = ClusterScript.self
             // This script has other names for --command-config.
             arguments =
