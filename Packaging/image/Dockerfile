@@ -1,6 +1,6 @@
 FROM debian:bookworm-slim
 COPY apus.deb setup run health kafka-script /tmp/image/
-# Health checks that were written for apache/kafka often call nc.
+# Health checks that were written for Kafka's images often call nc.
 RUN apt-get update && \
     apt-get install -y --no-install-recommends /tmp/image/apus.deb libssl3 netcat-openbsd && \
     sh /tmp/image/setup && rm -rf /tmp/image /var/lib/apt/lists/*

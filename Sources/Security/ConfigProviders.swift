@@ -1,6 +1,6 @@
-/// Finds references to Kafka's config providers, `${NAME:…}`, which would fetch a value from
-/// elsewhere. Providers are not supported, and the reference must not be taken for the value: it
-/// usually stands for a password.
+/// Finds references to Kafka's config providers, `${NAME:…}`, in the settings of a client. Only
+/// nodes support providers, and the reference must not be taken for the value: it usually stands
+/// for a password.
 package struct ConfigProviders {
     package static let setting = "config.providers"
 

@@ -20,6 +20,8 @@ package struct BrokerConfiguration: Sendable {
     /// The id of the cluster that this node may found or join while its directories are empty; nil
     /// for any. Used only at the start.
     package var initialClusterID: String?
+    /// SCRAM users of a new cluster, beside `sasl.scram.initial.user`. Used only at the start.
+    package var initialUsers: [InitialUser] = []
     package let rack: String?
     /// At least one; no two alike.
     package let logDirectories: [String]

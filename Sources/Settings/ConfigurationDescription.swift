@@ -20,13 +20,13 @@ package struct ConfigurationEntry: Sendable {
 
     package init(
         _ key: ConfigurationKey, value: (text: String, source: ConfigurationSource)?,
-        synonyms: [Synonym]
+        synonyms: [Synonym], isHidden: Bool = false
     ) {
         name = key.name
-        self.value = key.isSensitive ? nil : value.map { key.canonical($0.text) }
+        self.value = key.isSensitive || isHidden ? nil : value.map { key.canonical($0.text) }
         source = value?.source ?? .defaultValue
         isReadOnly = key.update == .readOnly
-        isSensitive = key.isSensitive
+        isSensitive = key.isSensitive || isHidden
         self.synonyms = synonyms
         kind = key.kind
         documentation = key.documentation
@@ -56,8 +56,10 @@ extension BrokerConfiguration {
         let keys = ConfigurationKey.brokerKeys.filter { !$0.isInternal } + foreign + ofListeners
         return keys.sorted { $0.name < $1.name }.map { key in
             let names = [ConfigurationKey.Synonym(name: key.name, factor: 1)]
+            let value = layers.value(names)
             return ConfigurationEntry(
-                key, value: layers.value(names), synonyms: layers.given(names))
+                key, value: value, synonyms: layers.given(names),
+                isHidden: layers.hides(key, from: value?.source))
         }
     }
 
@@ -119,13 +121,20 @@ extension ConfigurationLayers {
         }
     }
 
+    /// Whether the value is free text from a config provider, and so may be a secret.
+    fileprivate func hides(_ key: ConfigurationKey, from source: ConfigurationSource?) -> Bool {
+        guard source == .staticBroker, providedNames.contains(key.name), case .any = key.limit
+        else { return false }
+        return key.kind == .string || key.kind == .list
+    }
+
     /// Every value given under one of the names, in the order in which they would count, each in
     /// its own name's unit; the declared defaults last.
     func given(_ names: [ConfigurationKey.Synonym]) -> [ConfigurationEntry.Synonym] {
         var found: [ConfigurationEntry.Synonym] = []
         func add(_ name: String, _ text: String?, _ source: ConfigurationSource) {
             guard let text, let key = ConfigurationKey.changeable(name) else { return }
-            let shown = key.isSensitive ? nil : key.canonical(text)
+            let shown = key.isSensitive || hides(key, from: source) ? nil : key.canonical(text)
             found.append(.init(name: name, value: shown, source: source))
         }
         for (source, values) in inOrder {

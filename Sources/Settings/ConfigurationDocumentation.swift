@@ -58,7 +58,7 @@ package enum ConfigurationDocumentation {
         }
         let others = [
             "- `GSSAPI` on a SASL listener: Kerberos is not supported.",
-            "- A value that refers to a config provider, such as `${file:…}`: write the value itself.",
+            "- A reference to a [config provider](operating/kubernetes.md#config-providers) that is not built in, or has no value.",
             "- For one listener: "
                 + KnownKeys.accessNames.map { "`\($0)`" }.joined(separator: ", ")
                 + ". For one mechanism also `ssl.client.auth`.",

@@ -22,6 +22,8 @@ package struct ConfigurationLayers: Sendable {
     package var forBroker: [String: String] = [:]
     /// `log.dir` names one directory, whatever commas it has.
     var isLogDirOnePath = false
+    /// Those of `atStart` whose value came from a config provider.
+    var providedNames: Set<String> = []
 
     /// The same with other settings that were changed while the broker runs, as far as they pass.
     package func applying(

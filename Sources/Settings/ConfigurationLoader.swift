@@ -1,5 +1,4 @@
 package import ApusPrimitives
-internal import ApusSecurity
 
 /// Everything that is wrong with what a broker was told, a line each.
 package struct ConfigurationProblems: Error, Sendable, Equatable {
@@ -24,19 +23,30 @@ package struct ConfigurationLoader {
     /// Settings of Kafka that have no effect, in the order in which they were found.
     private(set) var ignoredNames: [String] = []
     private var layers = ConfigurationLayers()
+    /// What config providers made of the settings; nil while the node runs.
+    private var provided: ProvidedSettings?
     package let hostName: String
 
     /// - Parameters:
     ///   - hostName: what clients are told to connect to where a listener names no host.
-    ///   - files: where the node's directories are. Looked at only if `log.dir` has a comma.
+    ///   - files: where the node's directories and the files of config providers are.
+    ///   - variable: the environment, for config providers.
     package static func load(
-        _ properties: [Property], hostName: String, files: any FileSystem = PosixFileSystem()
+        _ properties: [Property], hostName: String, files: any FileSystem = PosixFileSystem(),
+        variable: ProvidedSettings.Variables = { PosixProcess.variable($0) }
     ) throws(ConfigurationProblems) -> (configuration: BrokerConfiguration, warnings: [String]) {
         var loader = ConfigurationLoader(hostName: hostName)
+        let provided = ProvidedSettings(properties, files: files, variable: variable)
+        loader.provided = provided
+        loader.layers.providedNames = Set(provided.written.keys)
+        let properties = provided.properties
         loader.take(properties)
         loader.chooseLogDir(files)
         let addresses = loader.checkTogether()
-        if !loader.problems.isEmpty { throw ConfigurationProblems(lines: loader.problems) }
+        loader.warnings = loader.warnings.map(provided.hidingValues)
+        if !loader.problems.isEmpty {
+            throw ConfigurationProblems(lines: loader.problems.map(provided.hidingValues))
+        }
         if !loader.ignoredNames.isEmpty {
             loader.warnings.append(KnownKeys.warning(about: loader.ignoredNames))
         }
@@ -132,7 +142,6 @@ package struct ConfigurationLoader {
 
     private mutating func take(_ properties: [Property]) {
         for property in properties { note(property) }
-        let providers = ConfigProviders(written[ConfigProviders.setting]?.value)
         for property in properties where written[property.key] == property {
             let (name, value) = (property.key, property.value)
             // Kafka's default, which templates write out.
@@ -143,7 +152,7 @@ package struct ConfigurationLoader {
             if let key = ConfigurationKey.broker(name) {
                 if key.toleratesBadValue, let problem = key.problem(with: value) {
                     warn(name, "\(name)=\(value) \(problem); the default is used")
-                } else if let problem = providers.problem(with: value, of: name) {
+                } else if let problem = provided?.problems[name] {
                     refuse(name, because: problem)
                     distrust(name)
                 } else {
@@ -152,6 +161,7 @@ package struct ConfigurationLoader {
                 continue
             }
             switch KnownKeys.answer(to: name, value: value) {
+            case .withoutEffect where provided?.providerKeys.contains(name) == true: break
             case .withoutEffect: ignore(name)
             case .refused(let reason):
                 problems.append("\(property.origin): \(name) is not supported: \(reason)")
@@ -183,7 +193,7 @@ package struct ConfigurationLoader {
             return
         }
         wrong.insert(key.name)
-        let shown = key.isSensitive ? "" : "=\(property.value)"
+        let shown = key.isSensitive ? "" : "=\(provided?.written[key.name] ?? property.value)"
         problems.append("\(property.origin): \(key.name)\(shown) \(problem)")
     }
 

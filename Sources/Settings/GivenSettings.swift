@@ -27,13 +27,31 @@ package struct GivenSettings {
         return Set(names.map { $0.lowercased() }).sorted()
     }
 
+    /// The names in `listener.security.protocol.map`, in lower case. They may be other nodes'.
+    package var mappedListenerNames: [String] { protocolMap.compactMap(\.first) }
+
     /// Those of `listenerNames` that use SASL.
-    var saslListenerNames: [String] {
-        let map = ConfigurationText.list(self["listener.security.protocol.map"] ?? "").map {
+    package var saslListenerNames: [String] {
+        listenerNames.filter { securityProtocol(of: $0).hasPrefix("sasl_") }
+    }
+
+    /// In lower case, like the listener's name.
+    package func securityProtocol(of listener: String) -> String {
+        protocolMap.first { $0.first == listener }?.last ?? listener
+    }
+
+    /// In lower case; nil if the node has no listener for clients.
+    package var interBrokerListenerName: String? {
+        let controllers = ConfigurationText.list(
+            self["controller.listener.names"]?.uppercased() ?? "")
+        let names = listeners("listeners").map(\.name).filter { !controllers.contains($0) }
+        let named = self["inter.broker.listener.name"] ?? self["security.inter.broker.protocol"]
+        return (named ?? names.first { $0 == "PLAINTEXT" } ?? names.first)?.lowercased()
+    }
+
+    private var protocolMap: [[String]] {
+        ConfigurationText.list(self["listener.security.protocol.map"] ?? "").map {
             $0.lowercased().split(separator: ":").map { ConfigurationText.trim(String($0)) }
-        }
-        return listenerNames.filter { name in
-            (map.first { $0.first == name }?.last ?? name).hasPrefix("sasl_")
         }
     }
 }

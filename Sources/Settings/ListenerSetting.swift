@@ -35,6 +35,19 @@ package struct ListenerSetting {
     /// Whether it is given for `listener` as a whole.
     package func isOf(_ listener: String) -> Bool { scope == listener.lowercased() }
 
+    /// The name as it is meant for one of `listeners`, if it differs at most by dots in the place of
+    /// underscores and dashes. A variable's name does not tell them apart.
+    package func respelt(for listeners: [String]) -> String? {
+        let scopes = listeners.flatMap { listener in
+            ([listener] + ConfigurationKey.mechanisms.map { "\(listener).\($0)" }).map {
+                $0.lowercased()
+            }
+        }
+        let words = { (text: String) in text.split { "._-".contains($0) } }
+        let meant = scopes.first { $0 == scope } ?? scopes.first { words($0) == words(scope) }
+        return meant.map { Self.name(general, of: $0) }
+    }
+
     /// The mechanism of `listener` that it is given for, if any.
     package func mechanism(of listener: String) -> String? {
         ConfigurationKey.mechanisms.first { scope == "\(listener).\($0)".lowercased() }

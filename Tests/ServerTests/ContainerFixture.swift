@@ -17,7 +17,9 @@ final class ContainerFixture {
         try PosixFileSystem().createDirectory(directory)
         container.paths = ContainerPaths(
             settings: "\(directory)/server.properties", secrets: directory,
-            data: "\(directory)/data", ready: "\(directory)/ready")
+            data: "\(directory)/data", ready: "\(directory)/ready",
+            bitnamiVolume: "\(directory)/bitnami", bitnamiConfig: "\(directory)/opt",
+            bitnamiScripts: "\(directory)/scripts", mounts: "\(directory)/mounts")
         for line in lines {
             let name = line.prefix { $0 != "=" }
             container.variables[String(name)] = String(line[name.endIndex...].dropFirst())
@@ -27,6 +29,8 @@ final class ContainerFixture {
     deinit { removeTree(directory) }
 
     func write(_ text: String, to name: String) throws {
+        let folders = name.split(separator: "/").dropLast().map { "/\($0)" }.joined()
+        try PosixFileSystem().createDirectoryDurably(directory + folders)
         try PosixFileSystem().replace("\(directory)/\(name)", with: Bytes(text))
     }
 
@@ -38,9 +42,9 @@ final class ContainerFixture {
     }
 
     private func parse(_ arguments: [String]) -> CommandLineResult {
-        var line = DaemonCommandLine(.brokerd, files: PosixFileSystem(), hostName: "localhost")
-        line.javaOptions = JavaOptions(container.variables["KAFKA_OPTS"] ?? "")
-        return container.parse(arguments, by: line)
+        container.parse(
+            arguments,
+            by: DaemonCommandLine(.brokerd, files: PosixFileSystem(), hostName: "localhost"))
     }
 
     func load(_ arguments: String...) throws -> (

@@ -83,13 +83,63 @@ struct ContainerSettingsTests {
     @Test("variables that are not settings of this node are warnings, and bad values are errors")
     func unknown() throws {
         let names = [
-            "KAFKA_PORT", "KAFKA_RETENTION_MS", "KAFKA_LISTENER_NAME_OTHER_SSL_KEY_PASSWORD",
+            "KAFKA_HEAP_OPTS", "KAFKA_RETENTION_MS", "KAFKA_LISTENER_NAME_OTHER_SSL_KEY_PASSWORD",
         ]
         let warnings = try ContainerFixture(names.map { "\($0)=hush" }).load().warnings
         #expect(warnings.map { String($0.prefix { $0 != " " }) } == names)
         #expect(!warnings.joined().contains("hush"))
         let problems = try ContainerFixture(["KAFKA_NUM_PARTITIONS=many"]).problems
         #expect(problems.first?.hasPrefix("brokerd: KAFKA_NUM_PARTITIONS: ") == true)
+    }
+
+    @Test("the variables that Kubernetes sets for services are not even warned of")
+    func serviceLinks() throws {
+        let fixture = try ContainerFixture([
+            "KAFKA_PORT=tcp://127.0.0.8:9092", "KAFKA_ZOOKEEPER_SERVICE_HOST=127.0.0.8",
+            "KAFKA_ZOOKEEPER_PORT=tcp://127.0.0.8:2181", "KAFKA_ZOOKEEPER_SERVICE_PORT_CLIENT=2181",
+            "KAFKA_ZOOKEEPER_PORT_2181_TCP_ADDR=127.0.0.8", "KAFKA_CFG_SERVICE_PORT=1",
+            "KAFKA_CONFLUENT_UI_PORT_53_UDP=udp://127.0.0.8:53",
+        ])
+        let (configuration, warnings) = try fixture.load()
+        #expect(warnings == [] && configuration.logDirectories == [fixture.container.paths.data])
+    }
+
+    @Test(
+        "a variable that is meant to keep clients out, and would not, stops the start",
+        arguments: [
+            ["ALLOW_PLAINTEXT_LISTENER=no"], ["KAFKA_AUTHORIZER_CLASS=a.B"],
+            ["KAFKA_CFG_SSL_CLIENT_AUHT=required"],
+            ["KAFKA_LISTENER_NAME_OTHER_SSL_CLIENT_AUTH=required"],
+            ["KAFKA_CFG_SSL_CLIENT_AUTH=required", "KAFKA_SSL_CLIENT_AUTH=none"],
+            ["KAFKA_CFG_AUTHORIZER_CLASS_NAME=a.B"], ["KAFKA_CLIENT_PASSWORDS_FILE=/missing"],
+            ["KAFKA_ZOOKEEPER_PROTOCOL=SASL", "KAFKA_CFG_ZOOKEEPER_CONNECT=localhost:1"],
+        ])
+    func guards(variables: [String]) throws {
+        let problems = try ContainerFixture(variables).problems
+        #expect(problems.count == 1)
+        #expect(problems.first?.contains(variables[0].prefix { $0 != "=" }) == true)
+    }
+
+    @Test("a listener's name needs no doubled underscores")
+    func listenerNames() throws {
+        let fixture = try ContainerFixture([
+            "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://localhost:1",
+            "KAFKA_LISTENER_NAME_SASL_PLAINTEXT_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+            "KAFKA_LISTENER_NAME_SASL_PLAINTEXT_SCRAM_SHA_256_SASL_JAAS_CONFIG=A required;",
+        ])
+        #expect(
+            try fixture.value("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config")
+                == "A required;")
+    }
+
+    @Test("what confluent-local assumes need not be set")
+    func confluentLocal() throws {
+        let configuration = try ContainerFixture([
+            "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:29092,PLAINTEXT_HOST://localhost:9092",
+            "KAFKA_LISTENERS=PLAINTEXT://a:29092,CONTROLLER://a:29093,PLAINTEXT_HOST://0.0.0.0:9092",
+        ]).load().configuration
+        #expect(configuration.listeners.map(\.name) == ["PLAINTEXT", "PLAINTEXT_HOST"])
+        #expect(configuration.controllerListeners.map(\.port) == [29093])
     }
 
     @Test("variables count over a mounted file, which needs neither log.dirs nor listeners")

@@ -101,12 +101,21 @@ extension ScramCredential {
 }
 
 extension BrokerConfiguration {
-    /// The credentials of the user that a new cluster begins with (`sasl.scram.initial.user`).
+    /// The credentials of the users that a new cluster begins with.
     package func initialCredentials(_ random: any RandomSource) -> [UserScramCredentialRecord] {
-        guard let user = layers.values.optionalText("sasl.scram.initial.user"),
+        var users = initialUsers
+        if let name = layers.values.optionalText("sasl.scram.initial.user"),
             let password = layers.value("sasl.scram.initial.password")
-        else { return [] }
-        return ScramMechanism.allCases.map { mechanism in
+        {
+            users.append(InitialUser(name: name, password: password))
+        }
+        return users.flatMap { credentials(of: $0.name, $0.password, random) }
+    }
+
+    private func credentials(of user: String, _ password: String, _ random: any RandomSource)
+        -> [UserScramCredentialRecord]
+    {
+        ScramMechanism.allCases.map { mechanism in
             let credential = ScramCredential(
                 mechanism, password: Secret(password),
                 salt: Array(ScramMechanism.nonce(from: random).utf8.prefix(25)))
@@ -125,6 +134,13 @@ extension BrokerConfiguration {
     package func warnOfMissingInitialUser(
         in image: @autoclosure () -> MetadataImage, _ world: World
     ) {
+        for user in initialUsers
+        where !image().scramCredentials.contains(where: { $0.name.exact == user.name.exact }) {
+            world.log(
+                .warn,
+                "\(user.name.printable) cannot log in with SCRAM: the container's variables create "
+                    + "users only in a new cluster. Create the user with apus user set")
+        }
         guard let user = layers.values.optionalText("sasl.scram.initial.user"),
             !image().scramCredentials.contains(where: { $0.name.exact == user.exact })
         else { return }

@@ -34,6 +34,8 @@ package struct DaemonCommandLine: Sendable {
     let hostName: String
     /// `KAFKA_OPTS`, which may name a JAAS file.
     var javaOptions = JavaOptions("")
+    /// The environment, for config providers.
+    var variable: ProvidedSettings.Variables = { PosixProcess.variable($0) }
     /// The container whose variables are settings, if the daemon is an image's entry point.
     var container: ContainerSettings?
 
@@ -149,17 +151,18 @@ package struct DaemonCommandLine: Sendable {
         var loginProblem: [String] = []
         do {
             var given = properties + overrides
+            var scramUsers: [InitialUser] = []
             if let container {
-                let (settings, ignored) = try container.settings(
-                    file: properties, overrides: overrides)
-                given = settings
-                warnings += ignored
+                let outcome = try container.settings(file: properties, overrides: overrides)
+                (given, scramUsers) = (outcome.settings, outcome.scramUsers)
+                warnings += outcome.warnings
             }
-            let logins = ListenerLogins(given, javaOptions, files)
+            let provided = ProvidedSettings(given, files: files, variable: variable).properties
+            let logins = ListenerLogins(provided, javaOptions, files)
             given += logins.settings
             loginProblem = logins.problems
             let names = Set(given.map(\.key))
-            let roles = given.last { $0.key == "process.roles" }
+            let roles = provided.last { $0.key == "process.roles" }
             if daemon == .controllerd, let roles,
                 ConfigurationText.list(roles.value) != ["controller"]
             {
@@ -168,10 +171,11 @@ package struct DaemonCommandLine: Sendable {
                         + " itself; the other roles are what brokerd is for")
                 return .fail(problems.map { "\(daemon): \($0)" })
             }
-            let loaded = try ConfigurationLoader.load(
+            var loaded = try ConfigurationLoader.load(
                 defaults(hasFile: path != nil, given: given).filter { !names.contains($0.key) }
                     + given,
-                hostName: hostName, files: files)
+                hostName: hostName, files: files, variable: variable)
+            loaded.configuration.initialUsers = scramUsers
             warnings += loginProblem + loaded.warnings
             if problems.isEmpty { return .run(loaded.configuration, warnings: warnings) }
         } catch {
@@ -212,7 +216,7 @@ package struct DaemonCommandLine: Sendable {
         \(FormatOptions.help)
         \(FeatureOptions.help)
         \(RecoveryOptions.help)
-          --container            as the first argument: start as the image apache/kafka does,
+          --container            as the first argument: start as Kafka's images do,
                                  with settings from the variables KAFKA_* and CLUSTER_ID
           --help                 this text
           --version              the version

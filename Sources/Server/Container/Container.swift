@@ -2,17 +2,21 @@ internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusSettings
 
-/// Where the image `apache/kafka` keeps its files.
+/// Where the images keep their files. Confluent's has the directories of Apache's.
 struct ContainerPaths: Sendable {
     var settings = "/mnt/shared/config/server.properties"
     var secrets = "/etc/kafka/secrets"
     var data = "/var/lib/kafka/data"
     /// Read by the image's health check. Its directory is writable even in a read-only container.
     var ready = "/dev/shm/apus-ready"
+    var bitnamiVolume = "/bitnami/kafka"
+    var bitnamiConfig = "/opt/bitnami/kafka/config"
+    var bitnamiScripts = "/docker-entrypoint-initdb.d"
+    var mounts = "/proc/self/mounts"
 }
 
 /// What `brokerd --container` does beyond `brokerd`: it is the entry point of an image that takes the
-/// place of `apache/kafka`.
+/// place of Apache's, Confluent's and Bitnami's.
 ///
 /// `NodeProcess` calls `parse`, then `prepare` before the node starts, and `announce` when it is ready.
 struct Container: Sendable {
@@ -23,19 +27,27 @@ struct Container: Sendable {
     /// Whether this process is denied to write a file or directory that exists.
     var isDenied: @Sendable (String) -> Bool = { PosixProcess.isDenied($0) }
 
-    private var clusterID: String? { variables["CLUSTER_ID"].flatMap { $0.isEmpty ? nil : $0 } }
-
     /// - Parameter arguments: those after the option.
     func parse(_ arguments: [String], by line: DaemonCommandLine) -> CommandLineResult {
-        if let clusterID, !ClusterID.isValid(clusterID) {
-            return .fail(["\(line.daemon): CLUSTER_ID has more than \(ClusterID.sizeLimit) bytes"])
+        let settings: ContainerSettings
+        do {
+            settings = try ContainerSettings(variables: variables, paths: paths, files: line.files)
+        } catch {
+            return .fail(error.lines.map { "\(line.daemon): \($0)" })
+        }
+        let name = ["CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"].first { settings.variables[$0] != nil }
+        let clusterID = name.flatMap { settings.variables[$0] }
+        if let name, let clusterID, !ClusterID.isValid(clusterID) {
+            return .fail(["\(line.daemon): \(name) has more than \(ClusterID.sizeLimit) bytes"])
         }
         var line = line
-        line.container = ContainerSettings(variables: variables, paths: paths, files: line.files)
-        // A file that may be there but cannot be reached is an error, not a reason to use defaults.
-        let hasFile: Bool
-        do { hasFile = try line.files.attributes(paths.settings) != nil } catch { hasFile = true }
-        return line.parse((hasFile ? [paths.settings] : []) + arguments)
+        line.container = settings
+        line.javaOptions = settings.javaOptions
+        line.variable = { [variables] in variables[$0] }
+        let result = line.parse([settings.file].compactMap { $0 } + arguments)
+        guard case .run(var configuration, let warnings) = result else { return result }
+        configuration.initialClusterID = clusterID
+        return .run(configuration, warnings: warnings)
     }
 
     /// Checks the volumes and applies `CLUSTER_ID`. Returns the configuration to start with.
@@ -53,8 +65,10 @@ struct Container: Sendable {
         }
         let home = configuration.metadataLogDirectory
         let directories = [home] + configuration.logDirectories.filter { $0 != home }
-        try checkOwner(of: directories)
-        guard let clusterID else { return configuration }
+        // Bitnami's volume is the directory above the data, which may not exist yet.
+        let isNew = home == paths.bitnamiVolume + "/data" && !world.files.mayHave(home)
+        try checkOwner(of: isNew ? [paths.bitnamiVolume] : directories)
+        guard let clusterID = configuration.initialClusterID else { return configuration }
         var isEmpty = try !MetadataLog.hasRecords(
             in: "\(home)/\(MetadataLog.partition)", world.files)
         for directory in directories {
@@ -65,6 +79,8 @@ struct Container: Sendable {
                     .warn,
                     "CLUSTER_ID=\(clusterID.printable) has no effect: \(directory) belongs to cluster "
                         + meta.clusterID.printable)
+                var configuration = configuration
+                configuration.initialClusterID = nil
                 return configuration
             case .valid, .damaged, .unreadable: isEmpty = false
             }
@@ -79,8 +95,6 @@ struct Container: Sendable {
                 features: nil
             ).run(world)
         }
-        var configuration = configuration
-        configuration.initialClusterID = clusterID
         return configuration
     }
 

@@ -2,13 +2,22 @@ internal import ApusPrimitives
 internal import ApusSecurity
 internal import ApusSettings
 
-/// Turns the variables of a container into settings, by the rules of the image `apache/kafka`.
+/// Turns the variables of a container into settings, by the rules of Apache's and Confluent's
+/// images, and of Bitnami's if it was written for that one.
 ///
 /// From the weakest to the strongest: the image's defaults, the mounted file, the variables, and
 /// `--override`.
 struct ContainerSettings: Sendable {
+    struct Outcome {
+        var settings: [Property] = []
+        var scramUsers: [InitialUser] = []
+        /// About the variables that have no effect.
+        var warnings: [String] = []
+    }
+
     private static let prefix = "KAFKA_"
-    private static let secretSizeLimit = 64 << 10
+    /// If one of these is lost to a misspelling, clients get in that should not.
+    private static let guards = ["authorizer.class.name", "ssl.client.auth"]
 
     /// Variables that name a file among the secrets, and the setting that each stands for.
     private static let secretVariables = [
@@ -24,41 +33,108 @@ struct ContainerSettings: Sendable {
         "group.initial.rebalance.delay.ms",
     ]
 
-    let variables: [String: String]
+    let variables: ContainerVariables
     let paths: ContainerPaths
     let files: any FileSystem
+    let bitnami: BitnamiImage?
 
-    /// All settings of the node, and warnings about the variables that have no effect.
-    func settings(
-        file: [Property], overrides: [Property]
-    ) throws(ConfigurationProblems) -> (settings: [Property], warnings: [String]) {
+    init(variables: [String: String], paths: ContainerPaths, files: any FileSystem)
+        throws(ConfigurationProblems)
+    {
+        let given = ContainerVariables(variables)
+        bitnami = try BitnamiImage(given, paths: paths, files: files)
+        (self.variables, self.paths, self.files) = (bitnami?.variables ?? given, paths, files)
+    }
+
+    /// The server.properties that is mounted, if any.
+    var file: String? {
+        files.mayHave(paths.settings) ? paths.settings : bitnami?.mounted("server.properties")
+    }
+
+    /// `KAFKA_OPTS`, or else the JAAS file that Bitnami's image finds by itself.
+    var javaOptions: JavaOptions {
+        let text = variables[JavaOptions.variable] ?? ""
+        guard JavaOptions(text).loginFile.map(files.mayHave) != true,
+            let path = bitnami?.mounted("kafka_jaas.conf")
+        else { return JavaOptions(text) }
+        return JavaOptions("\(text) -Djava.security.auth.login.config=\(path)")
+    }
+
+    /// All settings of the node.
+    func settings(file: [Property], overrides: [Property]) throws(ConfigurationProblems) -> Outcome
+    {
         var warnings: [String] = []
         var own = try plainSettings(&warnings)
-        let secrets = try secretSettings(beside: GivenSettings(file + own), &warnings)
-        own = own.replacing(secrets)
-        let defaults = defaults(
-            for: GivenSettings(file + own + overrides),
-            advertised: GivenSettings(own).listeners("advertised.listeners"),
-            hasFile: !file.isEmpty)
-        // Nodes with different listeners often share one list of variables.
-        let listeners =
-            GivenSettings(file + own + defaults + overrides).listenerNames
-            + [ListenerAddress.metricsName, ListenerAddress.consoleName]
-        own.removeAll { setting in
-            guard let name = ListenerSetting(setting.key),
-                !listeners.contains(where: { name.isOf($0) || name.mechanism(of: $0) != nil })
-            else { return false }
-            warnings.append(
-                "\(setting.origin) matches no listener of this node and has no effect; "
-                    + "write an underscore in a listener's name as two")
-            return true
+        own = own.replacing(try secretSettings(beside: resolved(file + own), &warnings))
+        let origin = own.first { $0.key == "advertised.listeners" }?.origin
+        var advertised = origin == nil ? [] : resolved(file + own).listeners("advertised.listeners")
+        // Bitnami's image stays at 9092 whichever port is advertised.
+        if origin?.hasPrefix(BitnamiImage.prefix) == true, advertised.map(\.name) == ["PLAINTEXT"] {
+            advertised = [ListenerAddress(name: "PLAINTEXT", host: "", port: 9092)]
         }
-        return (file.replacing(own).replacing(defaults) + overrides, warnings)
+        let defaults = ContainerDefaults(
+            for: resolved(file + own + overrides),
+            advertised: advertised,
+            data: bitnami?.dataDirectory ?? paths.data, hasFile: !file.isEmpty,
+            isBitnami: bitnami != nil
+        ).settings
+        own = try matchingListeners(own, resolved(file + own + defaults + overrides), &warnings)
+        var outcome = Outcome(settings: file.replacing(own).replacing(defaults), warnings: warnings)
+        if let bitnami {
+            let given = resolved(outcome.settings + overrides)
+            try bitnami.check(given, &outcome.warnings)
+            let logins = try BitnamiLogins(
+                bitnami, beside: given,
+                hasFile: !file.isEmpty || javaOptions.loginFile.map(files.mayHave) == true)
+            let all = outcome.settings.replacing(
+                try bitnami.tlsSettings(beside: given) + logins.settings)
+            outcome.warnings += logins.warnings
+            outcome.settings = bitnami.keepingEarlierVolume(all, given, &outcome.warnings)
+            outcome.scramUsers = logins.scramUsers
+        }
+        outcome.settings += overrides
+        return outcome
+    }
+
+    /// With the values of config providers. `ConfigurationLoader` reports those that are missing.
+    private func resolved(_ properties: [Property]) -> GivenSettings {
+        GivenSettings(ProvidedSettings(properties, files: files) { variables.all[$0] }.properties)
+    }
+
+    /// Gives each setting of one listener that listener's name, and drops those of other nodes,
+    /// which often share one list of variables.
+    private func matchingListeners(
+        _ settings: [Property], _ given: GivenSettings, _ warnings: inout [String]
+    ) throws(ConfigurationProblems) -> [Property] {
+        let own = given.listenerNames + [ListenerAddress.metricsName, ListenerAddress.consoleName]
+        var matched: [Property] = []
+        for setting in settings {
+            guard let name = ListenerSetting(setting.key) else {
+                matched.append(setting)
+                continue
+            }
+            if let key = name.respelt(for: own) {
+                matched = matched.replacing([
+                    Property(key: key, value: setting.value, origin: setting.origin)
+                ])
+            } else if Self.guards.contains(where: setting.key.hasSuffix), setting.value != "none",
+                name.respelt(for: given.mappedListenerNames) == nil
+            {
+                throw ConfigurationProblems(lines: [
+                    "\(setting.origin) matches no listener, so it would protect none: correct or remove it"
+                ])
+            } else {
+                warnings.append(
+                    "\(setting.origin) matches no listener of this node and has no effect")
+            }
+        }
+        return matched
     }
 
     /// The setting that a variable stands for. Two underscores are an underscore, and three a dash.
     static func key(of variable: String) -> String {
-        let words = variable.dropFirst(prefix.count).lowercased()
+        let own = variable.hasPrefix(BitnamiImage.prefix) ? BitnamiImage.prefix : prefix
+        let words = variable.dropFirst(own.count).lowercased()
         var key = ""
         var rest = words[...]
         while !rest.isEmpty {
@@ -72,21 +148,56 @@ struct ContainerSettings: Sendable {
     private func plainSettings(_ warnings: inout [String]) throws(ConfigurationProblems)
         -> [Property]
     {
+        // As in Bitnami's image, KAFKA_NAME counts over KAFKA_CFG_NAME.
+        let names = variables.all.keys.sorted().filter {
+            $0.hasPrefix(Self.prefix) && $0 != JavaOptions.variable
+                && Self.secretVariables[$0] == nil
+                && !BitnamiImage.isOwn($0)
+        }
+        let isBitnamis = { (name: String) in name.hasPrefix(BitnamiImage.prefix) }
         var settings: [Property] = []
-        for (name, text) in variables.sorted(by: { $0.key < $1.key })
-        where name.hasPrefix(Self.prefix) && name != JavaOptions.variable
-            && Self.secretVariables[name] == nil
-        {
-            let key = Self.key(of: name)
-            if text.isEmpty, Self.defaulted.contains(key) { continue }
-            // Others set such variables too, such as Kubernetes for a service called kafka.
-            if ConfigurationKey.broker(key) == nil, KnownKeys.answer(to: key, value: text) == nil {
-                warnings.append("\(name.printable) is not a setting and has no effect")
-                continue
+        for name in names.filter(isBitnamis) + names.filter({ !isBitnamis($0) }) {
+            guard let setting = try plainSetting(name, &warnings) else { continue }
+            if let other = settings.first(where: { $0.key == setting.key }),
+                other.value != setting.value
+            {
+                let conflict = "\(other.origin) and \(name) differ"
+                if Self.guards.contains(where: setting.key.hasSuffix) {
+                    throw ConfigurationProblems(lines: ["\(conflict): remove one of them"])
+                }
+                warnings.append("\(conflict); \(name) is used")
             }
-            settings.append(try Self.setting(key, text, from: name))
+            settings = settings.replacing([setting])
         }
         return settings
+    }
+
+    /// nil if the variable sets nothing.
+    private func plainSetting(_ name: String, _ warnings: inout [String])
+        throws(ConfigurationProblems) -> Property?
+    {
+        let key = Self.key(of: name)
+        let text = variables.all[name] ?? ""
+        if text.isEmpty, Self.defaulted.contains(key) { return nil }
+        // Clients and the images' own scripts have such variables too.
+        if ConfigurationKey.broker(key) == nil, KnownKeys.answer(to: key, value: text) == nil {
+            // A short name, such as that of KAFKA_SSL, is near too much.
+            if key.count > 12, !["", "none"].contains(text),
+                let meant = NearestName.find(key, among: Self.guards)
+            {
+                throw ConfigurationProblems(lines: [
+                    "\(name.printable) is not a setting, and looks like \(meant): correct or remove it"
+                ])
+            }
+            warnings.append("\(name.printable) is not a setting and has no effect")
+            return nil
+        }
+        // Kafka takes any text here as long as the listener needs no login.
+        if key.hasPrefix("sasl.mechanism."), text.isEmpty || text == "PLAINTEXT" {
+            warnings.append("\(name) names no SASL mechanism and has no effect")
+            return nil
+        }
+        return try Self.setting(key, text, from: name)
     }
 
     /// Kafka's image writes the text into a properties file, so backslashes escape. A line break
@@ -122,7 +233,7 @@ struct ContainerSettings: Sendable {
         let asksClients = ["required", "requested"].contains(given["ssl.client.auth"])
         var settings: [Property] = []
         for (name, key) in Self.secretVariables.sorted(by: { $0.key < $1.key }) {
-            guard let file = variables[name], !file.isEmpty else { continue }
+            guard let file = variables[name] else { continue }
             let isBinding = hasTLS && (asksClients || !key.hasPrefix("ssl.truststore."))
             guard isBinding || given[key] == nil else { continue }
             let path = "\(paths.secrets)/\(file)"
@@ -131,7 +242,8 @@ struct ContainerSettings: Sendable {
                 _ = try files.open(path, .read)
                 password =
                     key.hasSuffix(".password")
-                    ? try files.readText(path, limit: Self.secretSizeLimit).firstLine : nil
+                    ? try files.readText(path, limit: ContainerVariables.secretSizeLimit).firstLine
+                    : nil
             } catch {
                 // The path is left out: people put the password itself into these variables.
                 let reason = error.isMissing ? "does not exist" : "cannot be read"
@@ -146,38 +258,5 @@ struct ContainerSettings: Sendable {
                 } ?? Property(key: key, value: path, origin: name))
         }
         return settings
-    }
-
-    /// - Parameter advertised: those of the variable. Kafka's image derives no listeners from a file's.
-    private func defaults(
-        for given: GivenSettings, advertised: [ListenerAddress], hasFile: Bool
-    ) -> [Property] {
-        var settings: [(String, String)] = []
-        if given["log.dirs"] == nil, given["log.dir"] == nil {
-            settings.append(("log.dirs", paths.data))
-        }
-        guard given["listeners"] == nil else { return Self.properties(settings) }
-        if advertised.isEmpty {
-            settings.append(("listeners", "PLAINTEXT://:9092"))
-        } else {
-            let listeners = advertised.map { "\($0.name)://:\($0.port)" }
-            settings.append(("listeners", listeners.joined(separator: ",")))
-        }
-        if given["advertised.listeners"] == nil, !hasFile {
-            // The address of a published port 9092 on the container's host.
-            settings.append(("advertised.listeners", "PLAINTEXT://localhost:9092"))
-        }
-        return Self.properties(settings)
-    }
-
-    private static func properties(_ defaults: [(String, String)]) -> [Property] {
-        defaults.map { Property(key: $0, value: $1, origin: "the image's default") }
-    }
-}
-
-extension [Property] {
-    /// These settings without the ones that `others` also has, followed by `others`.
-    fileprivate func replacing(_ others: [Property]) -> [Property] {
-        filter { own in !others.contains { $0.key == own.key } } + others
     }
 }

@@ -30,6 +30,9 @@ final class DeclaredSettings: ConfigurationSchema {
     func problem(with value: String, of name: String, on resource: ConfigResource) -> String? {
         switch resource.type {
         case .topic: ConfigurationRules.validateTopic(name, value)
+        // Whoever may change settings could otherwise read the node's files and variables.
+        case .broker where ProvidedSettings.hasReference(value):
+            "\(name) refers to a config provider, which works only at startup: give the value itself"
         case .broker: ConfigurationRules.validateBroker(name, value)
         case .group: ConfigurationRules.validateGroup(name, value)
         case .brokerLogger, .clientMetrics: "resources of type \(resource.type) have no settings"
