@@ -1,0 +1,66 @@
+{{- define "apus.selector" -}}
+app.kubernetes.io/name: apus
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* Each pod has a name below this one. */}}
+{{- define "apus.domain" -}}
+{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "apus.protocol" -}}
+{{ if .Values.auth.enabled }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end }}
+
+{{- define "apus.loginSecret" -}}
+{{ .Values.auth.secret | default (printf "%s-logins" .Release.Name) }}
+{{- end }}
+
+{{/* server.properties. It does not depend on the number of replicas, so adding brokers restarts none. */}}
+{{- define "apus.properties" -}}
+{{- $protocol := include "apus.protocol" . }}
+{{- $copies := min 3 (int .Values.controllers) }}
+{{- $servers := list }}
+{{- range until (int .Values.controllers) }}
+{{- $servers = append $servers (printf "%s-%d.%s:9093" $.Release.Name . (include "apus.domain" $)) }}
+{{- end }}
+{{- $settings := dict
+  "log.dirs" "/var/lib/kafka/data/logs"
+  "listener.security.protocol.map" (printf "CLIENT:%s,BROKER:%s,CONTROLLER:%s" $protocol $protocol $protocol)
+  "inter.broker.listener.name" "BROKER"
+  "controller.listener.names" "CONTROLLER"
+  "controller.quorum.bootstrap.servers" (join "," $servers)
+  "controller.quorum.auto.join.enable" "true"
+  "metrics.listener" ":9404"
+  "default.replication.factor" $copies
+  "min.insync.replicas" (max 1 (sub $copies 1))
+}}
+{{- if .Values.auth.enabled }}
+{{- $password := "${secrets:/etc/apus/logins:node-password}" }}
+{{- $settings = merge $settings (dict
+  "config.providers" "secrets"
+  "config.providers.secrets.class" "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
+  "config.providers.secrets.param.allowed.paths" "/etc/apus/logins"
+  "sasl.enabled.mechanisms" "PLAIN"
+  "listener.name.client.sasl.enabled.mechanisms" "SCRAM-SHA-256,SCRAM-SHA-512"
+  "sasl.mechanism.inter.broker.protocol" "PLAIN"
+  "sasl.mechanism.controller.protocol" "PLAIN"
+  "sasl.jaas.config" (printf "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"%s\" user_node=\"%s\";" $password $password)
+  "sasl.scram.initial.user" "admin"
+  "sasl.scram.initial.password" "${secrets:/etc/apus/logins:admin-password}"
+  "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+  "super.users" "User:admin;User:node"
+) }}
+{{- end }}
+{{- if .Values.tls.secret }}
+{{- $_ := set $settings "ssl.keystore.location" "/etc/apus/tls/tls-combined.pem" }}
+{{- $_ := set $settings "ssl.truststore.location" "/etc/apus/tls/ca.crt" }}
+{{- end }}
+{{- range $name, $value := .Values.settings }}
+{{- /* A large number would be printed with an exponent. */}}
+{{- $_ := set $settings $name (kindIs "float64" $value | ternary (toJson $value) $value) }}
+{{- end }}
+{{- range $name, $value := $settings }}
+{{ $name }}={{ $value }}
+{{- end }}
+{{- end }}

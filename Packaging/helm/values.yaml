@@ -1,0 +1,40 @@
+# The image that scripts/package prepares, in a registry that the cluster can reach.
+image: apus
+imagePullSecrets: []
+
+# Every pod is a broker.
+replicas: 3
+# The first pods are also controllers: 1, 3 or 5. It cannot change after the installation.
+controllers: 3
+
+# Further lines of server.properties. They count over the chart's.
+settings: {}
+
+auth:
+  # Clients log in with SCRAM, nodes with PLAIN, and ACLs are enforced.
+  enabled: true
+  # A Secret with the keys admin-password and node-password. If empty, the chart generates one.
+  secret: ""
+
+tls:
+  # A Secret with the keys tls-combined.pem (the certificate and its private key) and ca.crt. If empty, there is no TLS.
+  secret: ""
+
+storage:
+  size: 20Gi
+  # If empty, the cluster's default.
+  className: ""
+
+# The node label that pods are spread over, and the pod label that becomes broker.rack.
+zoneLabel: topology.kubernetes.io/zone
+clusterDomain: cluster.local
+
+resources:
+  requests:
+    cpu: 250m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
