@@ -58,40 +58,49 @@ struct CappedOutput: ~Copyable {
     }
 }
 
-extension UnsafeMutableRawBufferPointer {
-    /// Repeats `count` bytes that lie `distance` before `position`, at `position`; the two ranges
-    /// may overlap, which repeats a pattern. This is the one place where LZ77 copies happen.
+extension UnsafeMutableRawPointer {
+    /// Repeats `count` bytes that lie `distance` before this place, here; the two ranges may overlap, which
+    /// repeats a pattern.
     ///
-    /// Writes up to 15 bytes after the end. The caller has checked that
-    /// `1 <= distance <= position` and that `position + count + 16` is within this memory.
+    /// Writes up to 31 bytes after the end. The caller has checked that `distance` is at least 1 and stays
+    /// within the content, and that the slack of `CappedOutput` follows the end.
+    @inline(__always)
+    func copyMatch(distance: Int, count: Int) {
+        var to = unsafe self
+        let end = unsafe self + count
+        if _fastPath(distance >= 16) {
+            repeat {
+                unsafe to.copy(SIMD16<UInt8>.self, from: to - distance)
+                unsafe (to + 16).copy(SIMD16<UInt8>.self, from: to + 16 - distance)
+                unsafe to += 32
+            } while unsafe to < end
+            return
+        }
+        // Each copy doubles the pattern, until words no longer overlap.
+        var step = distance
+        while step < 8 {
+            unsafe to.copy(UInt64.self, from: to - step)
+            unsafe to += step
+            step &*= 2
+        }
+        while unsafe to < end {
+            unsafe to.copy(UInt64.self, from: to - step)
+            unsafe to += 8
+        }
+    }
+
+    /// Reads one word whole, and then writes it here.
+    @inline(__always)
+    func copy<Word: BitwiseCopyable>(_: Word.Type, from source: UnsafeRawPointer) {
+        unsafe storeBytes(of: source.loadUnaligned(as: Word.self), as: Word.self)
+    }
+}
+
+extension UnsafeMutableRawBufferPointer {
+    /// As `UnsafeMutableRawPointer.copyMatch`, at `position`.
     @inline(__always)
     func copyMatch(to position: Int, distance: Int, count: Int) {
-        var from = position - distance
-        var to = position
-        let end = position + count
-        if distance >= 16 {
-            while to < end {
-                let low = unsafe loadUnaligned(fromByteOffset: from, as: UInt64.self)
-                let high = unsafe loadUnaligned(fromByteOffset: from + 8, as: UInt64.self)
-                unsafe storeBytes(of: low, toByteOffset: to, as: UInt64.self)
-                unsafe storeBytes(of: high, toByteOffset: to + 8, as: UInt64.self)
-                from += 16
-                to += 16
-            }
-        } else if distance >= 8 {
-            while to < end {
-                let word = unsafe loadUnaligned(fromByteOffset: from, as: UInt64.self)
-                unsafe storeBytes(of: word, toByteOffset: to, as: UInt64.self)
-                from += 8
-                to += 8
-            }
-        } else {
-            while to < end {
-                unsafe self[to] = self[from]
-                from += 1
-                to += 1
-            }
-        }
+        unsafe baseAddress?.advanced(by: position).copyMatch(distance: distance, count: count)
     }
 
     /// Copies `count` bytes of `source` from `start` on to `position`, which the caller has checked

@@ -66,14 +66,31 @@ enum DeflateFormat {
         + [UInt8](repeating: 7, count: 24) + [UInt8](repeating: 8, count: 8)
     static let fixedDistanceLengths = [UInt8](repeating: 5, count: 32)
 
-    /// The codes of a block of type 1. Both are complete, so they can be made.
-    static let fixedLiterals = complete(fixedLiteralLengths)
-    static let fixedDistances = complete(fixedDistanceLengths)
+    static var literalTableBits: Int { 11 }
+    static var distanceTableBits: Int { 8 }
 
-    private static func complete(_ lengths: [UInt8]) -> HuffmanDecoder {
-        guard let decoder = HuffmanDecoder(lengths: lengths[...], allowsSingle: false) else {
-            preconditionFailure("the format's own code is incomplete")
-        }
+    /// Literals, the end of a block, lengths, and two symbols that must not occur.
+    static let literalAlphabet = HuffmanDecoder.Alphabet(
+        meanings: (0...255).map { .init(literal: $0) } + [.init(special: 256)]
+            + meanings(lengthBases) + [.init(special: 286), .init(special: 287)],
+        tableBits: literalTableBits)
+    static let distanceAlphabet = HuffmanDecoder.Alphabet(
+        meanings: meanings(distanceBases) + [.init(special: 30), .init(special: 31)],
+        tableBits: distanceTableBits)
+
+    private static func meanings(_ bases: [Base]) -> [HuffmanDecoder.Entry] {
+        bases.map { .init(base: $0.base, extraBits: $0.extraBits) }
+    }
+
+    /// The codes of a block of type 1. Both are complete, so they can be made.
+    static let fixedLiterals = complete(fixedLiteralLengths, literalAlphabet)
+    static let fixedDistances = complete(fixedDistanceLengths, distanceAlphabet)
+
+    private static func complete(
+        _ lengths: [UInt8], _ alphabet: HuffmanDecoder.Alphabet
+    ) -> HuffmanDecoder {
+        guard let decoder = HuffmanDecoder(lengths: lengths[...], allowsSingle: false, alphabet)
+        else { preconditionFailure("the format's own code is incomplete") }
         return decoder
     }
 }

@@ -129,9 +129,12 @@ internal import ApusPrimitives
             throw .corrupt(.gzip, "no code for the end of the block")
         }
         guard
-            let literals = HuffmanDecoder(lengths: lengths[..<literalCount], allowsSingle: true),
+            let literals = HuffmanDecoder(
+                lengths: lengths[..<literalCount], allowsSingle: true, DeflateFormat.literalAlphabet
+            ),
             let distances = HuffmanDecoder(
-                lengths: lengths[literalCount...], allowsSingle: true)
+                lengths: lengths[literalCount...], allowsSingle: true,
+                DeflateFormat.distanceAlphabet)
         else { throw .corrupt(.gzip, "code lengths do not make a code") }
         return (literals, distances)
     }
@@ -139,29 +142,28 @@ internal import ApusPrimitives
     private mutating func readLengths(
         count: Int, code: HuffmanDecoder
     ) throws(CompressionError) -> [UInt8] {
-        var lengths: [UInt8] = []
-        lengths.reserveCapacity(count)
-        while lengths.count < count {
+        var lengths = [UInt8](repeating: 0, count: count)
+        var filled = 0
+        while filled < count {
             refill()
-            let entry = code.fast[Int(window & 0x3ff)]
-            guard entry > 0 else { throw .corrupt(.gzip, "unknown code length code") }
-            drop(Int(entry & 0xf))
+            let entry = code.entry(for: window)
+            if entry.isMissing { throw .corrupt(.gzip, "unknown code length code") }
+            drop(entry.bitCount)
             let (length, repeats): (UInt8, Int)
-            switch entry >> 4 {
+            switch entry.value {
             case 16:
-                guard let last = lengths.last else {
-                    throw .corrupt(.gzip, "no code length to repeat")
-                }
-                (length, repeats) = (last, 3 + take(2))
+                guard filled > 0 else { throw .corrupt(.gzip, "no code length to repeat") }
+                (length, repeats) = (lengths[filled - 1], 3 + take(2))
             case 17: (length, repeats) = (0, 3 + take(3))
             case 18: (length, repeats) = (0, 11 + take(7))
             case let symbol: (length, repeats) = (UInt8(symbol), 1)
             }
             guard bitCount >= 0 else { throw .truncated(.gzip) }
-            guard repeats <= count - lengths.count else {
+            guard repeats <= count - filled else {
                 throw .corrupt(.gzip, "more code lengths than announced")
             }
-            for _ in 0..<repeats { lengths.append(length) }
+            if length > 0 { for index in filled..<filled + repeats { lengths[index] = length } }
+            filled += repeats
         }
         return lengths
     }
@@ -171,40 +173,31 @@ internal import ApusPrimitives
         _ literals: HuffmanDecoder, _ distances: HuffmanDecoder, origin: Int,
         into output: inout CappedOutput
     ) throws(CompressionError) {
-        let lengthBases = DeflateFormat.lengthBases
-        let distanceBases = DeflateFormat.distanceBases
-        let fastLiterals = literals.fast
-        let fastDistances = distances.fast
         while true {
+            if unsafe input.count - position >= Self.inputMargin,
+                output.capacity - output.count >= DeflateFormat.longestMatch
+            {
+                inflateQuickly(literals, distances, origin: origin, into: &output)
+            }
             // 56 bits are enough for a length, a distance and the extra bits of both: 48.
             refill()
-            var entry = fastLiterals[Int(window & 0x3ff)]
-            if entry == 0 { entry = literals.slow(window) }
-            guard entry > 0 else { throw corruptCode }
-            drop(Int(entry & 0xf))
-            guard bitCount >= 0 else { throw .truncated(.gzip) }
-            let symbol = Int(entry >> 4)
-            if symbol < DeflateFormat.endOfBlock {
+            let entry = literals.entry(for: window)
+            let count = try take(entry)
+            if entry.isLiteral {
                 if output.count == output.capacity { try output.makeSomeRoom() }
-                unsafe output.memory[output.count] = UInt8(truncatingIfNeeded: symbol)
+                unsafe output.memory[output.count] = UInt8(truncatingIfNeeded: entry.value)
                 output.count += 1
                 continue
             }
-            if symbol == DeflateFormat.endOfBlock { return }
-            guard symbol < 286 else { throw .corrupt(.gzip, "unknown length code \(symbol)") }
-            let length = lengthBases[symbol - 257]
-            let count = Int(length.base) + take(Int(length.extraBits))
-
-            entry = fastDistances[Int(window & 0x3ff)]
-            if entry == 0 { entry = distances.slow(window) }
-            guard entry > 0 else { throw corruptCode }
-            drop(Int(entry & 0xf))
-            guard entry >> 4 < 30 else {
-                throw .corrupt(.gzip, "unknown distance code \(entry >> 4)")
+            if entry.isSpecial {
+                if entry.value == DeflateFormat.endOfBlock { return }
+                throw .corrupt(.gzip, "unknown length code \(entry.value)")
             }
-            let far = distanceBases[Int(entry >> 4)]
-            let distance = Int(far.base) + take(Int(far.extraBits))
-            guard bitCount >= 0 else { throw .truncated(.gzip) }
+            let far = distances.entry(for: window)
+            if far.isSpecial, !far.isMissing {
+                throw .corrupt(.gzip, "unknown distance code \(far.value)")
+            }
+            let distance = try take(far)
             guard distance <= output.count - origin else {
                 throw .corrupt(.gzip, "distance \(distance) reaches before the content")
             }
@@ -212,6 +205,103 @@ internal import ApusPrimitives
             unsafe output.memory.copyMatch(to: output.count, distance: distance, count: count)
             output.count += count
         }
+    }
+
+    /// Passes the code at the front of the window, and returns its number.
+    @inline(__always)
+    private mutating func take(_ entry: HuffmanDecoder.Entry) throws(CompressionError) -> Int {
+        if entry.isMissing { throw corruptCode }
+        let number = entry.number(in: window)
+        drop(entry.bitCount)
+        guard bitCount >= 0 else { throw .truncated(.gzip) }
+        return number
+    }
+
+    /// `inflateQuickly` is worth its start with so many bytes of input.
+    private static var inputMargin: Int { 16 }
+
+    /// Decodes for as long as neither the input nor the output is near its end. It stops before anything but a
+    /// literal or a valid match, so `inflateBlock` alone ends blocks and finds errors.
+    ///
+    /// Safe: a round begins only with eight bytes of input left and room for the longest match. It writes up to
+    /// three literals, refills, and checks both again before a match. The tables have an entry for every value of their bits.
+    @inline(never) private mutating func inflateQuickly(
+        _ literals: HuffmanDecoder, _ distances: HuffmanDecoder, origin: Int,
+        into output: inout CappedOutput
+    ) {
+        let literalMask = UInt64(1) << DeflateFormat.literalTableBits - 1
+        let distanceMask = UInt64(1) << DeflateFormat.distanceTableBits - 1
+        precondition(literals.table.count > literalMask && distances.table.count > distanceMask)
+        guard let source = unsafe input.baseAddress, let target = unsafe output.memory.baseAddress
+        else { return }
+        refill()
+        var (from, to) = unsafe (source + position, target + output.count)
+        let (first, lastFrom) = unsafe (target + origin, source + input.count - 8)
+        let lastTo = unsafe target + output.capacity - DeflateFormat.longestMatch
+        var (window, bitCount) = (window, UInt64(bitCount))
+        unsafe literals.table.withUnsafeBufferPointer { literalTable in
+            unsafe distances.table.withUnsafeBufferPointer { distanceTable in
+                @inline(__always) func next() -> HuffmanDecoder.Entry {
+                    unsafe literalTable[Int(window & literalMask)]
+                }
+                @inline(__always) func fill() {
+                    window |=
+                        unsafe UInt64(littleEndian: from.loadUnaligned(as: UInt64.self))
+                        &<< bitCount
+                    unsafe from += Int((bitCount ^ 63) &>> 3 & 7)
+                    bitCount |= 56
+                }
+                @inline(__always) func write(_ literal: HuffmanDecoder.Entry) {
+                    unsafe to.storeBytes(
+                        of: UInt8(truncatingIfNeeded: literal.value), as: UInt8.self)
+                    unsafe to += 1
+                    window &>>= UInt64(literal.bitCount)
+                    bitCount &-= UInt64(literal.bitCount)
+                }
+                var entry = next()
+                while unsafe from <= lastFrom, unsafe to <= lastTo {
+                    if entry.isLiteral {
+                        // These three and the next lookup need at most 15 + 3 * 11 bits.
+                        write(entry)
+                        entry = next()
+                        if entry.isLiteral {
+                            write(entry)
+                            entry = next()
+                            if entry.isLiteral {
+                                write(entry)
+                                entry = next()
+                            }
+                        }
+                        fill()
+                        if entry.isLiteral { continue }
+                        if _slowPath(unsafe from > lastFrom || to > lastTo) { break }
+                    }
+                    if _slowPath(entry.isSpecial) {
+                        if !entry.isMissing { break }
+                        entry = literals.longEntry(for: window)
+                        if entry.isSpecial { break }
+                        continue
+                    }
+                    let rest = window &>> UInt64(entry.bitCount)
+                    var far = unsafe distanceTable[Int(rest & distanceMask)]
+                    if _slowPath(far.isSpecial) {
+                        if far.isMissing { far = distances.longEntry(for: rest) }
+                        if far.isSpecial { break }
+                    }
+                    let (count, distance) = (entry.number(in: window), far.number(in: rest))
+                    if _slowPath(unsafe distance > to - first) { break }
+                    window = rest &>> UInt64(far.bitCount)
+                    bitCount &-= UInt64(entry.bitCount &+ far.bitCount)
+                    // A refill leaves all 64 bits of the window right, so at least 16 still are.
+                    entry = next()
+                    fill()
+                    unsafe to.copyMatch(distance: distance, count: count)
+                    unsafe to += count
+                }
+            }
+        }
+        (self.window, self.bitCount) = (window, Int(bitCount))
+        (position, output.count) = unsafe (from - source, to - target)
     }
 
     /// Bits that are no code: because they are wrong, or because the stream ended in them.
