@@ -41,12 +41,11 @@ extension PartitionCore {
     }
 
     private func lend(_ records: Records, from first: Int64, _ visit: LentRecord.Visitor) throws {
-        var rest = records
         // No span outlives this closure, and each is cut with a check of its bounds.
         try unsafe records.content.withUnsafeBytes { memory in
             let content = unsafe memory.bytes
-            while let place = try rest.nextPlace() {
-                if place.offset.rawValue < first { continue }
+            try records.forEachPlace { place in
+                if place.offset.rawValue < first { return }
                 var key: RawSpan? = nil
                 var value: RawSpan? = nil
                 if let range = place.key.range { key = content.extracting(range) }

@@ -17,7 +17,7 @@ internal import ApusPrimitives
         self.position = position
     }
 
-    var remaining: Int { count - position }
+    var remaining: Int { count &- position }
 
     /// Throws unless `count` bytes are left. `count` may be any integer at all.
     @inline(__always)
@@ -31,13 +31,13 @@ internal import ApusPrimitives
     @inline(__always)
     mutating func skip(_ count: Int) throws(DecodeError) {
         try require(count)
-        position += count
+        position &+= count
     }
 
     @inline(__always)
     mutating func readByte() throws(DecodeError) -> UInt8 {
         try require(1)
-        defer { position += 1 }
+        defer { position &+= 1 }
         return unsafe memory[position]
     }
 
@@ -56,9 +56,14 @@ internal import ApusPrimitives
             // Most of those that are left have two bytes.
             let second = UInt64(try readByte())
             value = value & 0x7f | (second & 0x7f) << 7
-            if second >= 0x80 { value = try readRest(of: value, bits: bits) }
+            if second >= 0x80 {
+                // On a copy: a reader whose address is passed on cannot stay in registers.
+                var rest = self
+                value = try rest.readRest(of: value, bits: bits)
+                position = rest.position
+            }
         }
-        return Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
+        return Int64(bitPattern: value >> 1) ^ (0 &- Int64(bitPattern: value & 1))
     }
 
     /// What follows the first two bytes of a number.

@@ -74,6 +74,7 @@ struct RecordFields {
         return count
     }
 
+    @inline(__always)
     static func readHeader(
         _ reader: inout FieldReader
     ) throws(DecodeError) -> (name: RecordPlace.Field, value: RecordPlace.Field) {

@@ -39,7 +39,24 @@ package struct Records: Sendable {
             if bytesLeft > 0 { throw .trailingBytes(bytesLeft) }
             return nil
         }
-        let fields = try RecordFields(of: index, in: content, at: position)
+        return try pass(try RecordFields(of: index, in: content, at: position))
+    }
+
+    /// As `nextPlace` for all records that are left, which takes a fraction of the time.
+    package consuming func forEachPlace(_ visit: (RecordPlace) throws -> Void) throws {
+        let content = content
+        try unsafe content.withUnsafeBytes { memory in
+            var reader = unsafe FieldReader(memory, from: position)
+            while index < Int(header.recordCount) {
+                try visit(try pass(try RecordFields(of: index, from: &reader)))
+            }
+            if reader.remaining > 0 { throw BatchError.trailingBytes(reader.remaining) }
+        }
+    }
+
+    /// Checks the next record's offset, and moves past it.
+    @inline(__always)
+    private mutating func pass(_ fields: RecordFields) throws(BatchError) -> RecordPlace {
         guard fields.offsetDelta > lastDelta, fields.offsetDelta <= Int(header.lastOffsetDelta)
         else {
             throw .recordOffset(
