@@ -32,13 +32,15 @@ protocol ReadinessSource: AnyObject {
     private static let lastRounds = 16
     /// Longer than a follower or a consumer pauses between two requests.
     private static let shortestIdleMilliseconds: Int64 = 2000
+    /// The memory of a longer list of jobs or connections is not kept for the next turn.
+    private static let spareCount = 256
     static let vectorsACall = 256
     /// How long the requests of one connection may take in a turn, before others have theirs and answers
     /// leave.
     static let nanosecondsATurn: Int64 = 2_000_000
 
     private struct Inbox {
-        var jobs: [@Sendable () -> Void] = []
+        var jobs: [QueuedJob] = []
         var ended = false
     }
 
@@ -55,8 +57,11 @@ protocol ReadinessSource: AnyObject {
 
     private var sources = SlotTable<any ReadinessSource>()
     private var timers = TimerHeap()
-    private var localJobs: [@Sendable () -> Void] = []
+    private var localJobs: [QueuedJob] = []
     private var unflushed: [SocketConnection] = []
+    /// Empty arrays that take the place of a list while it is worked through, so that a turn allocates none.
+    private var spareJobs: [QueuedJob] = []
+    private var spareConnections: [SocketConnection] = []
     private var unflushedNextTurn: [SocketConnection] = []
     private var unread: [SocketConnection] = []
     /// Those whose last requests took long, in the order in which they came.
@@ -119,12 +124,12 @@ protocol ReadinessSource: AnyObject {
 
     func execute(_ job: @escaping @Sendable () -> Void) {
         if isCurrent {
-            localJobs.append(job)
+            localJobs.append(QueuedJob(run: job))
             return
         }
         let mustWake = inbox.withLock { inbox in
             if inbox.ended { return false }
-            inbox.jobs.append(job)
+            inbox.jobs.append(QueuedJob(run: job))
             // Whoever put the first one in has woken the loop, and it takes all.
             return inbox.jobs.count == 1
         }
@@ -279,8 +284,7 @@ protocol ReadinessSource: AnyObject {
             let count = poller.wait(milliseconds: timeToWait())
             turnBegan = look()
             turns.add(1, ordering: .relaxed)
-            unflushed += unflushedNextTurn
-            unflushedNextTurn.removeAll(keepingCapacity: true)
+            if !unflushedNextTurn.isEmpty { unflushed += exchange(&unflushedNextTurn, with: []) }
             readUnread()
             dispatch(count)
             serveLine()
@@ -380,29 +384,31 @@ protocol ReadinessSource: AnyObject {
     }
 
     private func takeInbox() {
-        let jobs = inbox.withLock { inbox in
-            let jobs = inbox.jobs
-            inbox.jobs = []
-            return jobs
+        let jobs = inbox.withLock { inbox -> [QueuedJob]? in
+            inbox.jobs.isEmpty ? nil : exchange(&inbox.jobs, with: exchange(&spareJobs, with: []))
         }
-        for job in jobs { job() }
+        if let jobs { run(jobs) }
     }
 
     /// Runs the jobs that this turn has added, then sends what there is to send.
     private func settle() {
-        if !localJobs.isEmpty {
-            let jobs = localJobs
-            localJobs = []
-            for job in jobs { job() }
-        }
+        if !localJobs.isEmpty { run(exchange(&localJobs, with: exchange(&spareJobs, with: []))) }
         flush()
+    }
+
+    private func run(_ jobs: consuming [QueuedJob]) {
+        for index in 0..<jobs.count { jobs[index].run() }
+        if jobs.count > Self.spareCount { return }
+        jobs.removeAll(keepingCapacity: true)
+        spareJobs = jobs
     }
 
     private func flush() {
         if unflushed.isEmpty { return }
-        let connections = unflushed
-        unflushed.removeAll(keepingCapacity: true)
-        for connection in connections { connection.flush() }
+        var connections = exchange(&unflushed, with: exchange(&spareConnections, with: []))
+        for index in connections.indices { connections[index].flush() }
+        connections.removeAll(keepingCapacity: connections.count <= Self.spareCount)
+        spareConnections = connections
     }
 }
 

@@ -1,5 +1,10 @@
 package import ApusPrimitives
 
+/// A job in a collection. The collection would allocate a wrapper for a bare closure.
+struct QueuedJob: Sendable {
+    let run: @Sendable () -> Void
+}
+
 /// Jobs by deadline; equal deadlines in the order of scheduling.
 ///
 /// A cancelled job is let go at once, its heap entry stays until it comes up or until such entries
@@ -18,7 +23,7 @@ package struct TimerHeap {
     }
 
     private var entries: [Entry] = []
-    private var jobs = SlotTable<Job>()
+    private var jobs = SlotTable<QueuedJob>()
     private var scheduled: UInt64 = 0
 
     package init() {}
@@ -27,7 +32,7 @@ package struct TimerHeap {
     package var count: Int { jobs.count }
 
     package mutating func schedule(at deadline: MonotonicTime, _ job: @escaping Job) -> TimerToken {
-        let key = jobs.insert(job)
+        let key = jobs.insert(QueuedJob(run: job))
         scheduled += 1
         entries.append(Entry(deadline: deadline, sequence: scheduled, key: key))
         siftUp(entries.count - 1)
@@ -39,8 +44,10 @@ package struct TimerHeap {
     @discardableResult
     package mutating func cancel(_ token: TimerToken) -> Job? {
         guard let job = jobs.remove(token.rawValue) else { return nil }
+        // The usual case: a request's deadline, the latest of all, whose response has come.
+        if entries.last?.key == token.rawValue { entries.removeLast() }
         if entries.count > 2 * jobs.count + 64 { dropCancelled() }
-        return job
+        return job.run
     }
 
     /// The deadline of the first job that is still wanted.
@@ -55,7 +62,7 @@ package struct TimerHeap {
     /// Takes out the first job whose deadline is at or before `now`.
     package mutating func popDue(at now: MonotonicTime) -> Job? {
         guard let deadline = nextDeadline(), deadline <= now else { return nil }
-        return jobs.remove(removeFirst().key)
+        return jobs.remove(removeFirst().key)?.run
     }
 
     private mutating func dropCancelled() {
