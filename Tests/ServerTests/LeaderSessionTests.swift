@@ -106,7 +106,8 @@ import Testing
         var follower = Follower()
         _ = try follower.open()
         let (held, _) = try follower.ask()
-        #expect(follower.session.relevance(of: Self.id(9), inAnswerTo: held) == .none)
+        let unknown = follower.session.relevance(of: Self.id(9), inAnswerTo: held)
+        #expect(unknown == .none)
         guard case .full = follower.session.relevance(of: Self.first, inAnswerTo: held) else {
             Issue.record("the leader knew it")
             return
@@ -117,7 +118,8 @@ import Testing
             return
         }
         let (urgent, _) = try follower.ask()
-        #expect(follower.session.relevance(of: Self.first, inAnswerTo: held) == .none)
+        let overtaken = follower.session.relevance(of: Self.first, inAnswerTo: held)
+        #expect(overtaken == .none)
         guard case .full = follower.session.relevance(of: Self.first, inAnswerTo: urgent) else {
             Issue.record("the second request said it")
             return
@@ -192,6 +194,54 @@ extension FetchRequest {
         #expect(try call(next(9)).errorCode == ErrorCode.invalidFetchSessionEpoch.rawValue)
         let other = try cluster.connect(to: leader).call(next(4), version: 12)
         #expect(other.errorCode == ErrorCode.fetchSessionIdNotFound.rawValue)
+    }
+
+    @Test("hold each request for its own time, whatever the one before it waited for")
+    func deadlines() throws {
+        let lone = try LonePartition()
+        try lone.elect(1, epoch: 6, followers: [2])
+        let handler = try handler(for: ["a": lone])
+        let fixture = try HandlerFixture(handler)
+        defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
+        let client = try fixture.connect()
+        let session = try client.call(fetch(by: 2, [("a", 0)], epoch: 0), version: 12).sessionId
+        let start = PosixClock().monotonic()
+        // Each request ends the wait of the one before.
+        let held = try zip([1, 2, 3] as [Int32], [600_000, 20, 150] as [Int32]).map { epoch, wait in
+            try client.send(
+                fetch(by: 2, [], session: session, epoch: epoch, maxWaitMs: wait), version: 12)
+        }
+        for one in held { _ = try client.receive(FetchRequest.self, version: 12, correlation: one) }
+        #expect(PosixClock().monotonic().milliseconds(since: start) >= 150)
+    }
+
+    @Test(
+        "follow a topic that is created again, and a partition that takes a forgotten one's place")
+    func replaced() throws {
+        let (old, new, other) = (try LonePartition(), try LonePartition(), try LonePartition())
+        for lone in [old, new, other] { try lone.elect(1, epoch: 6, followers: [2]) }
+        for lone in [new, other] {
+            _ = try lone.partition.append(batch(["x"]), acks: 1, now: PosixClock().wall())
+        }
+        let handler = try handler(for: ["a": old, "b": other])
+        let fixture = try HandlerFixture(handler)
+        defer { withExtendedLifetime(fixture) { handler.longPolls.end() } }
+        let client = try fixture.connect()
+        let session = try client.call(fetch(by: 2, [("a", 0)], epoch: 0), version: 12).sessionId
+        func filled(_ request: FetchRequest) throws -> [String] {
+            try client.call(request, version: 12).responses.flatMap { topic in
+                topic.partitions.filter { $0.records?.count ?? 0 > 0 }.map { _ in topic.topic }
+            }
+        }
+        var replicas = handler.view.now.replicas
+        replicas.partitions["a"] = [new.partition]
+        handler.view.publish(
+            ClusterView(image: new.image, settings: new.settings, replicas: replicas))
+        #expect(try filled(fetch(by: 2, [("a", 0)], session: session, epoch: 1)) == ["a"])
+        var swap = fetch(by: 2, [("b", 0), ("b", 0)], session: session, epoch: 2)
+        swap.forgottenTopicsData = [.init()]
+        (swap.forgottenTopicsData[0].topic, swap.forgottenTopicsData[0].partitions) = ("a", [0])
+        #expect(try filled(swap) == ["b"])
     }
 
     @Test("bring the records of a partition whose election came while a request was read")

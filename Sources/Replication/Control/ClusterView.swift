@@ -71,10 +71,12 @@ package struct LocalReplicas: Sendable {
 /// writes.
 package final class CurrentView: Sendable {
     package let liveness = Liveness()
-    private let view: Guarded<ClusterView>
+    private let newest: Guarded<(view: ClusterView, number: UInt64)>
 
-    init(_ view: ClusterView) { self.view = Guarded(view) }
+    init(_ view: ClusterView) { newest = Guarded((view, 1)) }
 
-    package var now: ClusterView { view.withLock { $0 } }
-    package func publish(_ next: ClusterView) { view.withLock { $0 = next } }
+    package var now: ClusterView { newest.withLock { $0.view } }
+    /// With a number above 0 that no other view has: for remembering what was looked up in it, without keeping it.
+    package var numbered: (view: ClusterView, number: UInt64) { newest.withLock { $0 } }
+    package func publish(_ next: ClusterView) { newest.withLock { $0 = (next, $0.number + 1) } }
 }

@@ -32,6 +32,12 @@ struct LeaderSession {
         let request: Int
     }
 
+    /// A partition that the leader knows of, or has to be told of.
+    private struct Entry {
+        var told: Told?
+        var isNews = false
+    }
+
     private enum State: Equatable {
         case new
         case open(epoch: Int32)
@@ -41,8 +47,9 @@ struct LeaderSession {
     private var state = State.new
     /// Also of one that was given up, for the leader to forget.
     private var id: Int32 = 0
-    private var told: [TopicPartition: Told] = [:]
-    private var news: Set<TopicPartition> = []
+    private var entries = PlacedMap<TopicPartition, Entry>()
+    /// The places of the entries that are news.
+    private var news: [Int] = []
     private var lastRequest = 0
 
     /// Whether another request may follow before the last one is answered.
@@ -51,12 +58,23 @@ struct LeaderSession {
     var hasNews: Bool { !news.isEmpty }
 
     /// The partition's log has changed, or it is followed in another way or not at all.
-    mutating func note(_ partition: TopicPartition) { news.insert(partition) }
+    mutating func note(_ partition: TopicPartition) {
+        let place = entries.place(of: partition) ?? entries.insert(Entry(), forKey: partition)
+        if entries[at: place]?.isNews == true { return }
+        entries[at: place]?.isNews = true
+        news.append(place)
+    }
 
     /// Starts over with the next request: the last one failed.
     mutating func reset() {
         state = .new
-        told = [:]
+        replaceAll(by: news.map(entries.key))
+    }
+
+    /// Forgets what the leader was told, and has these partitions as news.
+    private mutating func replaceAll(by partitions: [TopicPartition]) {
+        (entries, news) = (PlacedMap(), [])
+        for partition in partitions { note(partition) }
     }
 
     /// Makes the next request of what is to be said; nil where no partition is fetched.
@@ -69,24 +87,27 @@ struct LeaderSession {
     ) -> (number: Int, request: FetchRequest)? {
         lastRequest += 1
         var request = FetchRequest()
-        let isWhole = !isOpen
-        if isWhole { told = [:] }
-        for partition in isWhole ? all.sorted() : news.sorted() {
-            if let position = position(partition) {
-                let old = told[partition]?.position
-                if old == position { continue }
-                // Another topic has the name now.
-                if let old, old.topicID != position.topicID {
-                    request.forget(partition, old.topicID)
-                }
-                told[partition] = Told(position: position, request: lastRequest)
-                request.name(partition, position)
-            } else if let old = told.removeValue(forKey: partition) {
-                request.forget(partition, old.position.topicID)
-            }
+        if !isOpen {
+            replaceAll(by: all.sorted())
+        } else if news.count > 1 {
+            news.sort { [entries] in entries.key(at: $0) < entries.key(at: $1) }
         }
-        news = []
-        if told.isEmpty, request.forgottenTopicsData.isEmpty {
+        for place in news {
+            let (partition, old) = (entries.key(at: place), entries[at: place]?.told?.position)
+            guard let position = position(partition) else {
+                entries.removeValue(forKey: partition)
+                if let old { request.forget(partition, old.topicID) }
+                continue
+            }
+            entries[at: place]?.isNews = false
+            if old == position { continue }
+            // Another topic has the name now.
+            if let old, old.topicID != position.topicID { request.forget(partition, old.topicID) }
+            entries[at: place]?.told = Told(position: position, request: lastRequest)
+            request.name(partition, position)
+        }
+        news.removeAll(keepingCapacity: true)
+        if entries.isEmpty, request.forgottenTopicsData.isEmpty {
             reset()
             return nil
         }
@@ -109,9 +130,10 @@ struct LeaderSession {
     }
 
     /// What an answer to a request says of a partition.
-    func relevance(of partition: TopicPartition, inAnswerTo request: Int) -> Relevance {
-        guard let told = told[partition], told.request <= request else { return .none }
-        return news.contains(partition) ? .late(told.position) : .full(told.position)
+    mutating func relevance(of partition: TopicPartition, inAnswerTo request: Int) -> Relevance {
+        guard let entry = entries[partition], let told = entry.told, told.request <= request
+        else { return .none }
+        return entry.isNews ? .late(told.position) : .full(told.position)
     }
 }
 

@@ -8,7 +8,9 @@ package import ApusPrimitives
 /// Its methods are for `loop` only, unless they say otherwise.
 package final class PeerDirectory: Sendable {
     private final class Links {
-        var byBroker: [BrokerID: PeerLink] = [:]
+        var byBroker: [BrokerID: PeerLink] = [:] { didSet { recent = nil } }
+        /// The last link that was asked for, and the number of the view that has its address.
+        var recent: (broker: BrokerID, view: UInt64, link: PeerLink)?
     }
 
     package let loop: any EventLoop
@@ -38,9 +40,15 @@ package final class PeerDirectory: Sendable {
 
     /// The connection to a broker; nil if it has no address.
     package func link(to broker: BrokerID) -> PeerLink? {
-        guard let address = view.now.image.address(of: broker, on: listener) else { return nil }
-        let links = links.value
-        if let link = links.byBroker[broker], link.endpoint == address { return link }
+        let (links, (cluster, number)) = (links.value, view.numbered)
+        if let recent = links.recent, recent.broker == broker, recent.view == number {
+            return recent.link
+        }
+        guard let address = cluster.image.address(of: broker, on: listener) else { return nil }
+        if let link = links.byBroker[broker], link.endpoint == address {
+            links.recent = (broker, number, link)
+            return link
+        }
         let link = PeerLink(
             to: address, network: network, loop: loop, clientID: clientID,
             resetsAtClose: resetsAtClose)

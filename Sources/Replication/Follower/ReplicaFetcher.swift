@@ -70,7 +70,7 @@ final class ReplicaFetcher {
     private let startCheck: Alarm
     private let reach: LeaderReach
 
-    private var followed: [TopicPartition: Followed] = [:]
+    private var followed = PlacedMap<TopicPartition, Followed>()
     private var delayed: Set<TopicPartition> = []
     /// Not fetched, so that they do not rejoin the in-sync sets: their disk is full or hangs.
     private var paused: Set<TopicPartition> = []
@@ -114,7 +114,7 @@ final class ReplicaFetcher {
         }
         for (partition, generation) in new {
             let one = Followed(partition, in: generation, scope: scope.makeChild())
-            followed[partition.id] = one
+            followed.insert(one, forKey: partition.id)
             if partition.mustFlushCopies { flush(one) }
         }
         if new.isEmpty { return }
@@ -138,7 +138,7 @@ final class ReplicaFetcher {
 
     func stop() {
         scope.end()
-        followed = [:]
+        followed = PlacedMap()
         peers.close()
         reach.stop()
     }
@@ -265,7 +265,7 @@ final class ReplicaFetcher {
         session.answered(request, with: response)
         for topic in response.responses {
             let name =
-                topic.topic.isEmpty ? view.now.image.topic(topic.topicId)?.name ?? "" : topic.topic
+                topic.topic.isEmpty ? (try? view.now.topicName(topic.topicId)) ?? "" : topic.topic
             for data in topic.partitions {
                 let id = TopicPartition(topic: name, partition: PartitionIndex(data.partitionIndex))
                 guard let one = followed[id], one.phase == .fetching else { continue }
@@ -313,8 +313,7 @@ final class ReplicaFetcher {
         at position: Position
     ) {
         let (partition, generation) = (one.partition, one.generation)
-        if one.doubts.refuses(records, at: position, isCompacted: partition.configuration.compacts)
-        {
+        if one.doubts.refuses(records, at: position, isCompacted: partition.compacts) {
             return backOff(one)
         }
         if position.start == position.end, records.count >= 8 {

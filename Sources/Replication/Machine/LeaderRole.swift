@@ -39,6 +39,23 @@ package struct LeaderRole: Sendable {
         var lastFetch: (time: MonotonicTime, leaderEnd: Offset)
     }
 
+    /// The followers by their ids. They are so few that a search costs less than a hash.
+    private struct Followers: Sendable {
+        var all: [Follower] = []
+
+        subscript(id: BrokerID) -> Follower? {
+            get { all.first { $0.id == id } }
+            set {
+                switch (all.firstIndex { $0.id == id }, newValue) {
+                case (let index?, let new?): all[index] = new
+                case (let index?, nil): all.remove(at: index)
+                case (nil, let new?): all.append(new)
+                case (nil, nil): break
+                }
+            }
+        }
+    }
+
     /// Who should be in sync.
     package struct Proposal: Sendable, Equatable {
         package let leaderEpoch: LeaderEpoch
@@ -60,7 +77,7 @@ package struct LeaderRole: Sendable {
     /// As many replicas must be in sync for acks=all.
     private var minimum: Int
     private let maxLag: Int64
-    private var followers: [BrokerID: Follower] = [:]
+    private var followers = Followers()
     /// Sent to the controller, and not answered yet.
     private var pending: Proposal?
 
@@ -181,7 +198,7 @@ package struct LeaderRole: Sendable {
             }
             assignment = new
             pending = nil
-            followers = followers.filter { new.replicas.contains($0.key) }
+            followers.all.removeAll { !new.replicas.contains($0.id) }
         }
         return advance(at: now, mayJoin)
     }

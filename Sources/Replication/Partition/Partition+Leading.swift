@@ -120,6 +120,10 @@ extension Partition {
                 upTo: end, at: context.clock.monotonic(), mayJoin: { context.mayJoin($0, $1) })
             if hasMoved { storeHighWatermark(&state, &wakeups) }
             wakeups.add(state.followers)
+            if state.machine.role?.hasUncommitted == true {
+                state.uncommitted = UncommittedBatches(
+                    batches, result, in: state.machine.generation)
+            }
         }
         result.leaderEpoch = epoch
         result.awaitsReplicas = acks == -1 && end > state.machine.role?.highWatermark ?? .zero

@@ -23,6 +23,8 @@ package struct PartitionSlice: Sendable {
     package var isSettled = false
     /// For a follower whose log diverges: where its last epoch ends in this log. The slice is empty then.
     package var diverging: EpochEnd?
+    /// For a follower: the slice's bytes, if the leader still has them in memory.
+    package var copy: Bytes?
 
     /// The first bytes, without what this says to a follower.
     package func prefix(_ count: Int) -> PartitionSlice {
@@ -136,7 +138,8 @@ extension Partition {
                     slice: slice.claimingStart(startBeforeLoss(slice.logStartOffset, &state)),
                     highWatermark: committed,
                     isSettled: offset == slice.logEndOffset && offset == committed
-                        && state.machine.leadership.assignment.inSync.contains(follower.id))
+                        && state.machine.leadership.assignment.inSync.contains(follower.id),
+                    copy: state.uncommitted?.content(of: slice, in: state.machine.generation))
             } catch {
                 #if APUS_SABOTAGE
                 if isSabotaged("droppedProposal") { wakeups.hasProposal = false }

@@ -15,7 +15,9 @@ extension Partition {
     package func noteSent(bytes: Int, toFollower: Bool) {
         if !toFollower {
             meter?.count(.bytesOut, bytes)
-        } else if configuration.throttledLeaders.contains(id.partition, on: context.node) {
+        } else if withState({
+            $0.configuration.throttledLeaders.contains(id.partition, on: context.node)
+        }) {
             context.sending.spend(bytes, at: context.clock.monotonic())
         }
     }

@@ -20,6 +20,7 @@ package final class Partition: Sendable {
         /// They wait for the log's end.
         var followers = Waiters()
         var lastAppend = Timestamp.none
+        var uncommitted: UncommittedBatches?
         var commits = OffsetWaits<CommitWait>()
         var refused = RefusedBatches()
         var confirmations = Confirmations()
@@ -116,6 +117,7 @@ package final class Partition: Sendable {
         if effects.contains(.highWatermarkMoved) { storeHighWatermark(&state, &wakeups) }
         if effects.contains(.endWaits) {
             state.verifications.outdateAll()
+            state.uncommitted = nil
             wakeups.add(state.consumers)
             wakeups.add(state.followers)
             let waits = state.commits.popAll()
@@ -129,6 +131,7 @@ package final class Partition: Sendable {
     func storeHighWatermark(_ state: inout State, _ wakeups: inout Wakeups) {
         guard let committed = state.machine.role?.highWatermark else { return }
         state.log.highWatermark = committed
+        if let end = state.uncommitted?.end, end <= committed { state.uncommitted = nil }
         wakeups.add(state.consumers)
         while let wait = state.commits.popFirst(upTo: committed) {
             let hasMinimum = state.machine.role?.hasMinimum == true
@@ -158,6 +161,8 @@ package final class Partition: Sendable {
     package var generation: ReplicaGeneration { withState { $0.machine.generation } }
 
     package var configuration: TopicConfiguration { withState { $0.configuration } }
+
+    var compacts: Bool { withState { $0.configuration.compacts } }
 
     package var validationSettings: ValidationSettings {
         withState { ValidationSettings($0.configuration) }

@@ -23,13 +23,6 @@ struct FetchReading: Sendable {
     /// Not even one batch is read.
     var isThrottled = false
 
-    /// The same for other partitions.
-    func reading(_ targets: [FetchTarget]) -> FetchReading {
-        var other = self
-        other.plan.targets = targets
-        return other
-    }
-
     /// - Parameter isNews: false where the same fetch is read again.
     func read(isNews: Bool = false) -> FetchOutcome {
         var outcome = FetchOutcome(capacity: plan.targets.count, isForFollower: follower != nil)
@@ -45,35 +38,44 @@ struct FetchReading: Sendable {
         let first = outcome.targets.count
         for index in first..<plan.targets.count {
             if index > first, mustStop() { return false }
-            let target = plan.targets[index]
-            let room = max(maxBytes - outcome.byteCount - outcome.checkingCount, 0)
-            var source: Partition?
-            do throws(Refusal) {
-                let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
-                let partition = try partition(topic, target, in: cluster)
-                source = partition
-                let nearer = nearerReplica(of: partition, target, in: cluster)
-                let isFirst = outcome.byteCount == 0 && !outcome.isChecking
-                var (read, checkingCount) = try readChecked(
-                    target, of: partition, room: nearer == nil ? room : 0,
-                    minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
-                read.preferred = nearer
-                // What is being checked takes room too, so that no more is checked than will be sent.
-                outcome.checkingCount += checkingCount
-                if checkingCount > 0 { outcome.checking.append(index) }
-                outcome.add(target, of: partition, read)
-            } catch {
-                if error.code == .offsetOutOfRange, let source {
-                    checks?.checkLastSent(of: source, to: reader, asking: nil)
-                }
-                outcome.add(target, of: source, error)
-            }
+            read(plan.targets[index], in: cluster, into: &outcome, isNews: isNews)
         }
         outcome.isEnough =
             outcome.hasError || outcome.byteCount >= minBytes || outcome.isCutShort
             || plan.targets.count >= plan.partitionCount && !outcome.sources.contains { $0 != nil }
         if outcome.isChecking { outcome.isEnough = false }
         return true
+    }
+
+    /// Reads one more target.
+    ///
+    /// - Parameter known: the partition that the target has been found to be in this view.
+    func read(
+        _ target: FetchTarget, known: Partition? = nil, in cluster: ClusterView,
+        into outcome: inout FetchOutcome, isNews: Bool
+    ) {
+        let room = max(maxBytes - outcome.byteCount - outcome.checkingCount, 0)
+        var source: Partition?
+        do throws(Refusal) {
+            let partition =
+                if let known, known.isLeading { known } else { try partition(target, in: cluster) }
+            source = partition
+            let nearer = nearerReplica(of: partition, target, in: cluster)
+            let isFirst = outcome.byteCount == 0 && !outcome.isChecking
+            var (read, checkingCount) = try readChecked(
+                target, of: partition, room: nearer == nil ? room : 0,
+                minOneBatch: nearer == nil && !isThrottled && isFirst, isNews: isNews)
+            read.preferred = nearer
+            // What is being checked takes room too, so that no more is checked than will be sent.
+            outcome.checkingCount += checkingCount
+            if checkingCount > 0 { outcome.checking.append(outcome.targets.count) }
+            outcome.add(target, of: partition, read)
+        } catch {
+            if error.code == .offsetOutOfRange, let source {
+                checks?.checkLastSent(of: source, to: reader, asking: nil)
+            }
+            outcome.add(target, of: source, error)
+        }
     }
 
     private var reader: SentPlaces.Reader {
@@ -101,8 +103,9 @@ struct FetchReading: Sendable {
     /// The partition as its leader has it, or also as a follower does where a consumer means that: who
     /// names neither the leader epoch nor its rack takes this broker for the leader, and is told who is.
     private func partition(
-        _ topic: String, _ target: FetchTarget, in cluster: ClusterView
+        _ target: FetchTarget, in cluster: ClusterView
     ) throws(Refusal) -> Partition {
+        let topic = version >= 13 ? try cluster.topicName(target.topicID) : target.topic
         let isMeant = target.currentLeaderEpoch >= 0 || !rack.isEmpty
         if follower == nil, isMeant, version >= 11 {
             return try cluster.replica(topic, target.partition)
@@ -145,91 +148,5 @@ struct FetchReading: Sendable {
             by: follower, in: epoch, from: target.fetchOffset,
             lastEpoch: target.lastEpoch,
             logStart: target.logStart, maxBytes: maxBytes, minOneBatch: minOneBatch, isNews: isNews)
-    }
-}
-
-/// What reading all partitions of a fetch gave.
-struct FetchOutcome {
-    let isForFollower: Bool
-    private(set) var byteCount = 0
-    /// Something is wrong with a partition that is there.
-    private(set) var hasError = false
-    /// Records end where a segment or a limit does, and more are there: waiting brings no more.
-    private(set) var isCutShort = false
-    /// The targets whose records are withheld until they have been checked, which wakes their waiters.
-    var checking: [Int] = []
-    /// The bytes that are withheld.
-    var checkingCount = 0
-    var isChecking: Bool { checkingCount > 0 }
-    var isEnough = false
-    var targets: [FetchTarget] = []
-    /// What is answered for each of `targets`.
-    private(set) var data: [FetchResponse.PartitionData] = []
-    /// Each of `targets`; nil where there is no such partition.
-    private(set) var sources: [Partition?] = []
-
-    init(capacity: Int, isForFollower: Bool) {
-        self.isForFollower = isForFollower
-        targets.reserveCapacity(capacity)
-        data.reserveCapacity(capacity)
-        sources.reserveCapacity(capacity)
-    }
-
-    func byteCount(at target: Int) -> Int { data[target].records?.count ?? 0 }
-
-    mutating func add(
-        _ target: FetchTarget, of partition: Partition, _ read: PartitionSlice
-    ) {
-        let slice = read.slice
-        var data = FetchResponse.PartitionData()
-        data.partitionIndex = target.partition
-        data.highWatermark = read.highWatermark.rawValue
-        data.lastStableOffset = min(slice.lastStableOffset, read.highWatermark).rawValue
-        data.logStartOffset = slice.logStartOffset.rawValue
-        data.abortedTransactions = read.aborted?.map { transaction in
-            var aborted = FetchResponse.AbortedTransaction()
-            aborted.producerId = transaction.producerID.rawValue
-            aborted.firstOffset = transaction.firstOffset.rawValue
-            return aborted
-        }
-        data.records = slice.payload ?? .bytes(.empty)
-        if let end = read.diverging {
-            data.divergingEpoch.epoch = end.epoch.rawValue
-            data.divergingEpoch.endOffset = end.endOffset.rawValue
-            isCutShort = true
-        }
-        if let preferred = read.preferred {
-            data.preferredReadReplica = preferred.rawValue
-            isCutShort = true
-        }
-        byteCount += slice.count
-        if slice.isTruncatedByLimit { isCutShort = true }
-        targets.append(target)
-        targets[targets.count - 1].isSettled = read.isSettled
-        self.data.append(data)
-        sources.append(partition)
-    }
-
-    mutating func add(
-        _ target: FetchTarget, of partition: Partition?, _ refusal: Refusal
-    ) {
-        var data = FetchResponse.PartitionData()
-        data.partitionIndex = target.partition
-        data.errorCode = refusal.code.rawValue
-        data.highWatermark = -1
-        data.abortedTransactions = nil
-        data.records = .bytes(.empty)
-        // A consumer keeps asking for a topic that was deleted, beside others: that is no news.
-        if partition != nil || !refusal.isOfUnknownTopic { hasError = true }
-        targets.append(target)
-        targets[targets.count - 1].isSettled = false
-        self.data.append(data)
-        sources.append(partition)
-    }
-}
-
-extension Refusal {
-    fileprivate var isOfUnknownTopic: Bool {
-        code == .unknownTopicOrPartition || code == .unknownTopicId
     }
 }

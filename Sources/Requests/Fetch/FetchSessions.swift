@@ -2,7 +2,7 @@ internal import ApusLogEngine
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// One partition of a fetch: what the client asked of it, and what was sent of it last.
 package struct FetchTarget: Sendable {
@@ -45,6 +45,41 @@ package struct FetchTarget: Sendable {
             }
         }
         return result
+    }
+}
+
+extension FetchRequest {
+    /// The partitions that it names, and what it asks of them.
+    var named: [FetchTarget] {
+        var targets: [FetchTarget] = []
+        forEachNamed { targets.append($0) }
+        return targets
+    }
+
+    @inline(__always) func forEachNamed(_ visit: (FetchTarget) -> Void) {
+        for topic in topics {
+            for partition in topic.partitions {
+                visit(
+                    FetchTarget(
+                        topic: topic.topic, topicID: topic.topicId, partition: partition.partition,
+                        fetchOffset: Offset(partition.fetchOffset),
+                        maxBytes: Int(partition.partitionMaxBytes),
+                        currentLeaderEpoch: partition.currentLeaderEpoch,
+                        lastEpoch: LeaderEpoch(partition.lastFetchedEpoch),
+                        logStart: Offset(partition.logStartOffset)))
+            }
+        }
+    }
+
+    /// Those that its session is to leave out from now on.
+    package var forgotten: [FetchTarget] {
+        forgottenTopicsData.flatMap { topic in
+            topic.partitions.map { partition in
+                FetchTarget(
+                    topic: topic.topic, topicID: topic.topicId, partition: partition,
+                    fetchOffset: .none, maxBytes: 0, currentLeaderEpoch: -1)
+            }
+        }
     }
 }
 
@@ -118,13 +153,15 @@ final class FetchSessions: Sendable {
     /// For a request that will not be answered.
     func abandon(_ plan: FetchPlan) { table.withLock { $0.abandon(plan) } }
 
-    /// Makes the response, and has the session remember what was sent in it.
-    func conclude(
-        _ reading: FetchReading, _ outcome: inout FetchOutcome, for client: any Connection
-    ) -> FetchResponse {
-        let response = outcome.response(to: reading.plan, for: client, suspect: suspect)
-        if reading.plan.session != 0 { remember(outcome, of: reading, on: client.loop) }
-        return response
+    /// Has the session remember what the response says, and sends it.
+    func answer(
+        _ call: Call<FetchResponse>, _ reading: FetchReading, _ outcome: inout FetchOutcome
+    ) {
+        let session = reading.plan.session
+        outcome.noteSent(
+            to: call.connection.id, isIncremental: reading.plan.isIncremental, suspect: suspect)
+        if session != 0 { remember(outcome, of: reading, on: call.connection.loop) }
+        call.answer(call.prepare(outcome, session: session), knowing: reading.view)
     }
 
     private func remember(_ outcome: FetchOutcome, of reading: FetchReading, on loop: any EventLoop)

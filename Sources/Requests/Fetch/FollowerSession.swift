@@ -8,42 +8,49 @@ internal import ApusWireProtocol
 /// not what there is.
 ///
 /// States: *idle* between an answer and the next request; *waiting* with a request, which is held until there
-/// are records, an error, or its time is up; *ended*. A partition in it is *open* or *quiet*. All that is open
-/// is read for each request. One that is quiet has nothing to tell: the follower is in sync, has every record,
-/// and knows that it is committed. It opens when the partition wakes it or the follower names it.
+/// are records, an error, or its time is up; *ended*.
 ///
-/// The session stays parked with its partitions from request to request. It belongs to one connection.
-///
-/// Invariant: it is parked with every quiet partition. Leaders change on another thread, so one and the same
-/// reading says where it parks and what becomes quiet.
+/// The session stays parked with its partitions (`FollowedPartitions`) from request to request. It belongs to
+/// one connection.
 final class FollowerSession: PartitionWaiter, Sendable {
-    private struct Entry {
-        var target: FetchTarget
-        /// Where the session is parked.
-        var partition: Partition?
-        var isOpen = true
-    }
     private struct Held {
         let call: Call<FetchResponse>
         let reading: FetchReading
-        /// Has every partition in its answer.
-        let isFull: Bool
-        var timer: TimerToken?
     }
     private final class State {
         /// What the next request must carry.
         var nextEpoch: Int32 = 1
-        var entries: [Int: Entry] = [:]
-        var places: [FetchTarget.Identity: Int] = [:]
-        var lastPlace = 0
-        /// In the order in which they are read: under a limit of bytes each gets its turn.
-        var open: [Int] = []
+        var partitions = FollowedPartitions()
         var held: Held?
+        /// When the time of the held request is up.
+        var deadline = MonotonicTime(nanoseconds: 0)
+        /// It outlasts requests that are answered early, and is set again when it runs out.
+        var timer: (token: TimerToken, time: MonotonicTime)?
     }
     private struct Woken {
-        var places: Set<Int> = []
+        /// Each once.
+        private(set) var places: [Int] = []
+        /// By place, whether it is among `places`.
+        private var flags: [Bool] = []
         /// A request is held, and nobody is on the way to look.
         var mustTell = false
+
+        mutating func insert(_ place: Int) {
+            while flags.count <= place { flags.append(false) }
+            if !exchange(&flags[place], with: true) { places.append(place) }
+        }
+
+        /// Removes all places, and visits them in ascending order.
+        mutating func drain(_ visit: (Int) -> Void) {
+            mustTell = false
+            if places.isEmpty { return }
+            if places.count > 1 { places.sort() }
+            for place in places {
+                flags[place] = false
+                visit(place)
+            }
+            places.removeAll(keepingCapacity: true)
+        }
     }
 
     let id: Int32
@@ -77,56 +84,39 @@ final class FollowerSession: PartitionWaiter, Sendable {
         }
         // The follower has something to say that does not wait for records.
         finish()
-        update(request)
+        state.partitions.update(request, of: self)
         let reading = FetchReading(
             plan: FetchPlan(session: id, isIncremental: !isFirst, targets: []),
             version: call.version, view: context.view,
             maxBytes: max(min(Int(request.maxBytes), context.maxBytes), 0),
             minBytes: Int(request.minBytes), isolation: .uncommitted, follower: follower,
             connection: connection.id, checks: context.checks)
-        state.held = Held(call: call, reading: reading, isFull: isFirst)
-        openWoken()
-        read(isNews: true, isLast: request.maxWaitMs <= 0 || context.longPolls.haveEnded)
-        if state.held != nil { hold(call, for: Int64(request.maxWaitMs)) }
-    }
-
-    /// What it names is open, and comes after the others.
-    private func update(_ request: FetchRequest) {
-        var moved: Set<Int> = []
-        for target in request.forgotten {
-            guard let place = state.places.removeValue(forKey: target.identity) else { continue }
-            state.entries.removeValue(forKey: place)?.partition?.unpark(self)
-            moved.insert(place)
-        }
-        var named: [Int] = []
-        for target in FetchTarget.distinct(request.named) {
-            let place = state.places[target.identity] ?? state.lastPlace + 1
-            state.lastPlace = max(state.lastPlace, place)
-            state.places[target.identity] = place
-            // The new target does not say what was told last, so the high watermark is told again.
-            state.entries[place, default: Entry(target: target)].target = target
-            state.entries[place]?.isOpen = true
-            moved.insert(place)
-            named.append(place)
-        }
-        if !moved.isEmpty { state.open.removeAll { moved.contains($0) } }
-        state.open += named
-    }
-
-    var partitionCount: Int { state.entries.count }
-
-    // MARK: Waiting
-
-    private func hold(_ call: Call<FetchResponse>, for milliseconds: Int64) {
-        let loop = connection.loop
-        state.held?.timer = loop.schedule(at: loop.now.adding(milliseconds: milliseconds)) {
-            [self] in
-            state.held?.timer = nil
-            finish()
-        }
+        let isLast = request.maxWaitMs <= 0 || context.longPolls.haveEnded
+        if answerIfEnough(call, reading, isNews: true, isLast: isLast) { return }
+        state.held = Held(call: call, reading: reading)
+        state.deadline = connection.loop.now.adding(milliseconds: Int64(request.maxWaitMs))
+        watchDeadline()
         // No other request will come.
         connection.whenEnding(call.slot, .longPoll) { [self] in context.end(self) }
         awaitNews()
+    }
+
+    var partitionCount: Int { state.partitions.count }
+
+    // MARK: Waiting
+
+    private func watchDeadline() {
+        let deadline = state.deadline
+        if let timer = state.timer {
+            if timer.time <= deadline { return }
+            connection.loop.cancel(timer.token)
+        }
+        let token = connection.loop.schedule(at: deadline) { [self] in
+            state.timer = nil
+            if state.held == nil { return }
+            if state.deadline <= deadline { finish() } else { watchDeadline() }
+        }
+        state.timer = (token, deadline)
     }
 
     /// Has the next partition that wakes it tell the loop. What woke it since it was read told nobody.
@@ -142,123 +132,67 @@ final class FollowerSession: PartitionWaiter, Sendable {
 
     /// Answers what is held, with what there is.
     private func finish() {
-        if state.held == nil { return }
-        openWoken()
-        read(isNews: false, isLast: true)
+        guard let held = state.held.take() else { return }
+        _ = answerIfEnough(held.call, held.reading, isNews: false, isLast: true)
     }
 
     func wake(at place: Int) {
         let mustTell = woken.withLock { woken in
-            woken.places.insert(place)
+            woken.insert(place)
             defer { woken.mustTell = false }
             return woken.mustTell
         }
         guard mustTell else { return }
         // After the turn of the loop that appends, so that all it appends shares one fetch round.
         let waker = context.loops.first { $0.isCurrent } ?? connection.loop
-        waker.execute { [self] in connection.loop.enter { [self] in readWoken() } }
+        if waker === connection.loop { return waker.execute { [self] in readWoken() } }
+        waker.execute { [self] in connection.loop.execute { [self] in readWoken() } }
     }
 
     private func readWoken() {
-        openWoken()
-        if state.held == nil { return }
-        read(isNews: false, isLast: context.longPolls.haveEnded)
-        if state.held != nil { awaitNews() }
-    }
-
-    private func openWoken() {
-        let places = woken.withLock { woken in
-            defer { woken = Woken() }
-            return woken.places.sorted()
-        }
-        for place in places where state.entries[place]?.isOpen == false {
-            state.entries[place]?.isOpen = true
-            state.open.append(place)
-        }
+        guard let held = state.held.take() else { return }
+        let isLast = context.longPolls.haveEnded
+        if answerIfEnough(held.call, held.reading, isNews: false, isLast: isLast) { return }
+        state.held = held
+        awaitNews()
     }
 
     // MARK: Answers
 
-    /// Reads all that is open, and answers if that is enough.
+    /// Reads all that is open or woken, and answers if that is enough. Returns whether it has answered.
     ///
     /// - Parameters:
     ///   - isNews: false where the same request is read again.
     ///   - isLast: whatever there is, is enough.
-    private func read(isNews: Bool, isLast: Bool) {
-        guard let held = state.held else { return }
-        let places = state.open
-        let reading = held.reading.reading(places.compactMap { state.entries[$0]?.target })
-        var outcome = reading.read(isNews: isNews)
-        #if APUS_SABOTAGE
-        if park(at: places, outcome.sources), isSabotaged("quietPartition") {
-            outcome = reading.read()
-        }
-        #else
-        _ = park(at: places, outcome.sources)
-        #endif
-        let isEnough =
-            isLast || outcome.isCutShort || outcome.byteCount >= reading.minBytes
-            || outcome.data.contains { $0.errorCode != 0 }
-        if isEnough {
-            answer(held, places, &outcome, reading.plan)
-        } else if !held.isFull {
-            keepOpen(places, outcome) { outcome.isNews(at: $0) || !outcome.targets[$0].isSettled }
-        }
-    }
-
-    /// Waits with partitions that are new. They count as woken: what came since they were read told nobody.
-    /// Returns whether there were any.
-    private func park(at places: [Int], _ sources: [Partition?]) -> Bool {
-        var hasParked = false
-        for (place, source) in zip(places, sources) where state.entries[place]?.partition !== source
-        {
-            state.entries[place]?.partition?.unpark(self)
-            source?.park(self, at: place, forEnd: true)
-            state.entries[place]?.partition = source
-            if source == nil { continue }
-            wake(at: place)
-            hasParked = true
-        }
-        return hasParked
-    }
-
-    private func answer(
-        _ held: Held, _ places: [Int], _ outcome: inout FetchOutcome, _ plan: FetchPlan
-    ) {
-        state.held = nil
-        if let timer = held.timer { connection.loop.cancel(timer) }
-        let response = outcome.response(to: plan, for: connection, suspect: context.suspect)
-        for (place, target) in zip(places, outcome.targets) {
-            state.entries[place]?.target = target
-        }
-        keepOpen(places, outcome) { !outcome.targets[$0].isSettled }
-        held.call.answer(response, knowing: context.view)
-    }
-
-    /// Those that had records come after the others.
-    private func keepOpen(
-        _ places: [Int], _ outcome: FetchOutcome, where isOpen: (Int) -> Bool
-    ) {
-        var (first, last): ([Int], [Int]) = ([], [])
-        for (index, place) in places.enumerated() {
-            if !isOpen(index) {
-                state.entries[place]?.isOpen = false
-            } else if outcome.byteCount(at: index) > 0 {
-                last.append(place)
-            } else {
-                first.append(place)
+    private func answerIfEnough(
+        _ call: Call<FetchResponse>, _ reading: FetchReading, isNews: Bool, isLast: Bool
+    ) -> Bool {
+        func read(_ partitions: inout FollowedPartitions) -> FetchAnswer? {
+            woken.withLock { $0.drain { partitions.open($0) } }
+            partitions.read(reading, isNews: isNews, for: self)
+            let isFull = !reading.plan.isIncremental
+            guard
+                isLast || partitions.outcome.isCutShort || partitions.outcome.hasAnyError
+                    || partitions.outcome.byteCount >= reading.minBytes
+            else {
+                partitions.keepWaiting(isFull: isFull)
+                return nil
             }
+            partitions.noteSent(to: reading.connection, isFull: isFull, suspect: context.suspect)
+            defer { partitions.endReading() }
+            return call.prepare(partitions.outcome, session: id)
         }
-        state.open = first + last
+        guard let answer = read(&state.partitions) else { return false }
+        // Keep this last: a connection may hand over its next request, or end, before it returns.
+        call.answer(answer, knowing: reading.view)
+        return true
     }
 
     /// Answers what is held, and waits with no partition any more. On the loop.
     func end() {
         finish()
-        for (_, entry) in state.entries.inRepeatableOrder(by: \.key) {
-            entry.partition?.unpark(self)
-        }
-        (state.entries, state.places, state.open, state.held) = ([:], [:], [], nil)
+        if let timer = state.timer.take() { connection.loop.cancel(timer.token) }
+        state.partitions.removeAll(of: self)
     }
 }
 
@@ -376,13 +310,13 @@ final class FollowerSessions: Sendable {
 
     /// A session goes no further than its connection.
     private func find(_ id: Int32, _ connection: any Connection) -> FollowerSession? {
-        let now = world.clock.monotonic()
+        let now = connection.loop.now
         return sessions.withLock { sessions in
-            guard let session = sessions[id]?.session, session.connection === connection else {
-                return nil
-            }
-            sessions[id]?.lastUsed = now
-            return session
+            guard let index = sessions.index(forKey: id),
+                sessions.values[index].session.connection === connection
+            else { return nil }
+            sessions.values[index].lastUsed = now
+            return sessions.values[index].session
         }
     }
 

@@ -209,8 +209,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             guard outcome.isEnough || isLast || isOverdue && !outcome.isChecking else {
                 return note(outcome)
             }
-            call.answer(
-                sessions.conclude(reading, &outcome, for: call.connection), knowing: reading.view)
+            sessions.answer(call, reading, &outcome)
         } else if reading.plan.hasQuiet {
             sessions.abandon(reading.plan)
         }

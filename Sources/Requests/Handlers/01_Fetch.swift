@@ -2,7 +2,7 @@ internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusReplication
-package import ApusWireProtocol
+internal import ApusWireProtocol
 
 /// Fetch, versions 4 to 18.
 ///
@@ -119,8 +119,7 @@ struct FetchHandler: RequestHandler {
         maxWait: Int32
     ) {
         if outcome.isEnough || maxWait <= 0 && !outcome.isChecking {
-            return call.answer(
-                sessions.conclude(reading, &outcome, for: call.connection), knowing: view)
+            return sessions.answer(call, reading, &outcome)
         }
         let parked = ParkedFetch(
             call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
@@ -132,58 +131,6 @@ struct FetchHandler: RequestHandler {
     }
 }
 
-extension FetchOutcome {
-    /// The response, without what is no news where the plan is incremental. What it says is noted in
-    /// `targets`.
-    mutating func response(
-        to plan: FetchPlan, for client: any Connection, suspect: (Partition, Offset) -> Void
-    ) -> FetchResponse {
-        var response = FetchResponse()
-        response.sessionId = plan.session
-        for index in data.indices {
-            let data = data[index]
-            let target = targets[index]
-            let byteCount = byteCount(at: index)
-            if let source = sources[index] {
-                source.meter?.count(.fetches)
-                if data.errorCode != 0 { source.meter?.count(.failedFetches) }
-                if byteCount > 0 {
-                    source.noteSent(bytes: byteCount, toFollower: isForFollower)
-                    source.sent.note(
-                        SentPlaces.Sent(offset: target.fetchOffset, byteCount: byteCount),
-                        to: client.id)
-                } else if data.errorCode == ErrorCode.kafkaStorageError.rawValue {
-                    // A damaged header keeps the log from finding the records at all.
-                    suspect(source, target.fetchOffset)
-                }
-            }
-            let isNews = isNews(at: index)
-            targets[index].sentHighWatermark = Offset(data.highWatermark)
-            targets[index].sentLogStart = Offset(data.logStartOffset)
-            guard isNews || !plan.isIncremental else { continue }
-            if response.responses.last?.topic.exact != target.topic.exact
-                || response.responses.last?.topicId != target.topicID
-            {
-                var topic = FetchResponse.FetchableTopicResponse()
-                topic.topic = target.topic
-                topic.topicId = target.topicID
-                response.responses.append(topic)
-            }
-            response.responses[response.responses.count - 1].partitions.append(data)
-        }
-        return response
-    }
-
-    /// Whether a session's client has not heard that before.
-    func isNews(at index: Int) -> Bool {
-        let (data, target) = (data[index], targets[index])
-        return byteCount(at: index) > 0 || data.errorCode != 0 || data.preferredReadReplica >= 0
-            || data.divergingEpoch.epoch >= 0
-            || target.sentHighWatermark.rawValue != data.highWatermark
-            || target.sentLogStart.rawValue != data.logStartOffset
-    }
-}
-
 extension FetchPlan {
     /// What a new session is called.
     static func newSession(_ random: any RandomSource) -> Int32 {
@@ -192,32 +139,6 @@ extension FetchPlan {
 }
 
 extension FetchRequest {
-    /// The partitions that it names, and what it asks of them.
-    var named: [FetchTarget] {
-        topics.flatMap { topic in
-            topic.partitions.map { partition in
-                FetchTarget(
-                    topic: topic.topic, topicID: topic.topicId, partition: partition.partition,
-                    fetchOffset: Offset(partition.fetchOffset),
-                    maxBytes: Int(partition.partitionMaxBytes),
-                    currentLeaderEpoch: partition.currentLeaderEpoch,
-                    lastEpoch: LeaderEpoch(partition.lastFetchedEpoch),
-                    logStart: Offset(partition.logStartOffset))
-            }
-        }
-    }
-
-    /// Those that its session is to leave out from now on.
-    package var forgotten: [FetchTarget] {
-        forgottenTopicsData.flatMap { topic in
-            topic.partitions.map { partition in
-                FetchTarget(
-                    topic: topic.topic, topicID: topic.topicId, partition: partition,
-                    fetchOffset: .none, maxBytes: 0, currentLeaderEpoch: -1)
-            }
-        }
-    }
-
     /// Which broker asks on its own behalf; nil for a consumer.
     fileprivate var follower: FetchingFollower? {
         // From version 15 on (KIP-903) the broker says in which life it is.

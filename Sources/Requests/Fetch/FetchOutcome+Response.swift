@@ -1,0 +1,169 @@
+internal import ApusLogEngine
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+
+/// The response to a fetch, once `noteSent` has chosen its partitions.
+///
+/// The usual one is written straight into its frame. That repeats the layout of `01_Fetch.wire`, and
+/// `FlatFetchTests` holds it against the generated code, in every version.
+extension FetchOutcome {
+    func response(session: Int32) -> FetchResponse {
+        var response = FetchResponse()
+        response.sessionId = session
+        var first = next(from: 0)
+        while first < data.count {
+            let end = topic(from: first).end
+            var topic = FetchResponse.FetchableTopicResponse()
+            (topic.topic, topic.topicId) = (targets[first].topic, targets[first].topicID)
+            topic.partitions = (first..<end).filter { data[$0].isInResponse }.map(message)
+            response.responses.append(topic)
+            first = end
+        }
+        return response
+    }
+
+    private func message(at index: Int) -> FetchResponse.PartitionData {
+        var (message, data) = (FetchResponse.PartitionData(), data[index])
+        message.partitionIndex = targets[index].partition
+        message.errorCode = data.errorCode
+        message.highWatermark = data.highWatermark.rawValue
+        message.lastStableOffset = data.lastStableOffset.rawValue
+        message.logStartOffset = data.logStartOffset.rawValue
+        message.abortedTransactions = data.aborted?.messages {
+            ($0.producerId, $0.firstOffset) = ($1.producerID.rawValue, $1.firstOffset.rawValue)
+        }
+        message.preferredReadReplica = data.preferredReadReplica.rawValue
+        message.records = data.records.take() ?? .bytes(.empty)
+        if let end = data.diverging {
+            message.divergingEpoch.epoch = end.epoch.rawValue
+            message.divergingEpoch.endOffset = end.endOffset.rawValue
+        }
+        return message
+    }
+
+    /// Whether the response needs no error and no tagged field, so that `write` can write it.
+    var isFlat: Bool {
+        !hasAnyError && !(isCutShort && data.contains { $0.diverging != nil })
+    }
+
+    /// Writes the response with its header. Returns how many error codes it has, which all say that there is none.
+    ///
+    /// - Precondition: `isFlat`.
+    func write(
+        to writer: inout ByteWriter, correlationID: Int32, session: Int32, version: Int16
+    ) -> Int {
+        let compact = version >= 12
+        writer.write(correlationID)
+        if compact { writer.write(0 as UInt8) }
+        // No throttling.
+        writer.write(0 as Int32)
+        if version >= 7 {
+            writer.write(ErrorCode.noError.rawValue)
+            writer.write(session)
+        }
+        let start = next(from: 0)
+        var (first, topicCount, codes) = (start, 0, version >= 7 ? 1 : 0)
+        while first < data.count { (first, topicCount) = (topic(from: first).end, topicCount + 1) }
+        writer.write(elementCount: topicCount, compact: compact)
+        first = start
+        while first < data.count {
+            let (count, end) = topic(from: first)
+            if version >= 13 {
+                writer.write(targets[first].topicID)
+            } else {
+                writer.write(string: targets[first].topic, compact: compact)
+            }
+            writer.write(elementCount: count, compact: compact)
+            for index in first..<end where data[index].isInResponse {
+                write(at: index, to: &writer, version: version)
+            }
+            if compact { writer.write(0 as UInt8) }
+            (first, codes) = (end, codes + count)
+        }
+        if compact { writer.write(0 as UInt8) }
+        return codes
+    }
+
+    private func write(at index: Int, to writer: inout ByteWriter, version: Int16) {
+        let compact = version >= 12
+        writer.write(targets[index].partition)
+        writer.write(ErrorCode.noError.rawValue)
+        writer.write(data[index].highWatermark.rawValue)
+        writer.write(data[index].lastStableOffset.rawValue)
+        if version >= 5 { writer.write(data[index].logStartOffset.rawValue) }
+        writer.write(elementCount: data[index].aborted?.count, compact: compact)
+        if let aborted = data[index].aborted {
+            for transaction in aborted {
+                writer.write(transaction.producerID.rawValue)
+                writer.write(transaction.firstOffset.rawValue)
+                if compact { writer.write(0 as UInt8) }
+            }
+        }
+        if version >= 11 { writer.write(data[index].preferredReadReplica.rawValue) }
+        writer.write(elementCount: data[index].byteCount, compact: compact)
+        if let records = data[index].records { writer.insert(records) }
+        if compact { writer.write(0 as UInt8) }
+    }
+
+    /// The first partition of the response from `index` on; `data.count` if there is none.
+    private func next(from index: Int) -> Int {
+        var index = index
+        while index < data.count, !data[index].isInResponse { index += 1 }
+        return index
+    }
+
+    /// How many partitions of one topic follow each other in the response, and where the next topic begins.
+    private func topic(from first: Int) -> (count: Int, end: Int) {
+        var (count, end) = (1, next(from: first + 1))
+        while end < data.count, targets[end].topicID == targets[first].topicID,
+            targets[end].topic.exact == targets[first].topic.exact
+        {
+            (count, end) = (count + 1, next(from: end + 1))
+        }
+        return (count, end)
+    }
+}
+
+/// A response that no longer needs its `FetchOutcome`.
+enum FetchAnswer {
+    /// With the number of its error codes.
+    case frame(Bytes, codes: Int)
+    case pieces([Payload], codes: Int)
+    case message(FetchResponse)
+}
+
+extension Call<FetchResponse> {
+    /// Makes the response, which `answer` must send on the same thread.
+    func prepare(_ outcome: FetchOutcome, session: Int32) -> FetchAnswer {
+        if outcome.isFlat, completion == nil, usage == nil, connection.loop.isCurrent {
+            var writer = ByteWriter(
+                capacity: 512, limit: rules.maximumBytes, memoryLimit: rules.maximumMemory)
+            writer.write(0 as Int32)
+            let codes = outcome.write(
+                to: &writer, correlationID: head.correlationID, session: session, version: version)
+            if !writer.isOverfull, let length = Int32(exactly: writer.totalCount - 4) {
+                writer.patch(length, at: 0)
+                if writer.count == writer.totalCount {
+                    return .frame(writer.finish(), codes: codes)
+                }
+                return .pieces(writer.finishPayloads(), codes: codes)
+            }
+        }
+        return .message(outcome.response(session: session))
+    }
+
+    func answer(_ prepared: FetchAnswer, knowing view: CurrentView) {
+        switch prepared {
+        case .frame(let frame, let codes):
+            connection.complete(slot, withFrame: frame)
+            meter?.answered(.fetch, AnswerErrors(successes: UInt64(codes)))
+        case .pieces(let pieces, let codes):
+            connection.complete(slot, with: pieces)
+            meter?.answered(.fetch, AnswerErrors(successes: UInt64(codes)))
+        case .message(let response): answer(response, knowing: view)
+        }
+    }
+}
