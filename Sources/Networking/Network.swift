@@ -77,6 +77,10 @@ package protocol Connection: AnyObject, Sendable {
     /// nil where there is none. On the loop, from the first frame on.
     var peerCertificateName: String? { get }
 
+    /// Whether more has been received than the frame that the handler is being given. If so, `received` or
+    /// `receivingPaused` follows before the loop does anything else.
+    var hasMoreInput: Bool { get }
+
     /// From the next frame on a longer one closes the connection; nil for what its options say. On the loop.
     func limitFrames(to bytes: Int?)
 
@@ -131,8 +135,15 @@ package protocol ConnectionHandler: AnyObject {
     /// its storage with its neighbours: what keeps a piece of it for long keeps up to 64 KiB alive.
     func received(frame: Bytes, on connection: any Connection)
 
+    /// No frame follows for now, although `hasMoreInput` was true during the last one.
+    func receivingPaused(on connection: any Connection)
+
     /// The last call: the connection is closed, for `reason`.
     func closed(_ connection: any Connection, reason: String)
+}
+
+extension ConnectionHandler {
+    package func receivingPaused(on _: any Connection) {}
 }
 
 /// Makes the handler of a new connection, on the connection's loop, before the first frame.
@@ -188,6 +199,7 @@ package protocol Network: AnyObject, Sendable {
 
 extension Connection {
     package var peerCertificateName: String? { nil }
+    package var hasMoreInput: Bool { false }
     package func limitFrames(to _: Int?) {}
     package func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
         complete(slot, with: [.bytes(frame)])

@@ -18,6 +18,7 @@ final class HeldDisk: FileSystem {
     private let isFull = Atomic<Bool>(false)
     fileprivate let refusedWrites = Atomic<Int>(0)
     let syncs = Atomic<Int>(0)
+    let writes = Atomic<Int>(0)
     /// Both get each path, of any partition, before the call is made.
     let (openedFiles, newDirectories) = (Hook(), Hook())
 
@@ -122,6 +123,7 @@ private final class HeldFile: File {
         return unsafe try inner.read(into: buffer, at: position)
     }
     func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
+        disk.writes.add(1, ordering: .relaxed)
         if disk.refusedWrites.subtract(1, ordering: .relaxed).oldValue > 0 {
             throw FileError(operation: "write", path: path, code: ENOSPC)
         }

@@ -169,6 +169,7 @@ extension SocketConnection {
     /// Hands out the frames of a chunk; keeps what is left of it when reading has to stop.
     private func parse(_ chunk: Bytes) {
         var cursor = 0
+        defer { if exchange(&hasMoreInput, with: false) { handler?.receivingPaused(on: self) } }
         while isOpen {
             if cursor < chunk.count, mustHoldBack() {
                 unparsed = chunk.slice(cursor..<chunk.count)
@@ -177,6 +178,7 @@ extension SocketConnection {
             let reserved = frames.reservedBytes
             switch frames.next(from: chunk, at: &cursor, limit: frameLimit) {
             case .frame(let frame):
+                hasMoreInput = cursor < chunk.count
                 deliver(frame)
                 if reserved > 0 { frameMemory?.release(reserved, of: self) }
                 if isOpen, cursor < chunk.count, hasHadItsTime() {

@@ -78,6 +78,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     var wantsNextTurn = false
     /// How long the frame is that the handler has at the moment.
     var deliveredBytes = 0
+    var hasMoreInput = false
 
     // Sending
     @safe @exclusivity(unchecked) var replies = ReplyQueue()

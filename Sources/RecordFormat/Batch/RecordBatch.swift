@@ -28,6 +28,11 @@ package struct RecordBatch: Sendable {
         self.bytes = bytes.slice(0..<header.sizeInBytes)
     }
 
+    /// How many offsets a batch takes, from bytes whose header has been read before.
+    package static func offsetCount(of batch: Bytes) -> Int64 {
+        Int64(batch.load(at: RecordBatchHeader.Position.lastOffsetDelta, as: Int32.self)) + 1
+    }
+
     /// Checks the checksum and the header's fields against each other. Records stay unopened.
     package func validate(from source: Source) throws(BatchError) {
         let computed = checksum()

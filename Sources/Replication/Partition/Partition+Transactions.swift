@@ -15,6 +15,9 @@ package struct AppendTerms: Sendable {
     /// nil for any.
     package var generation: ReplicaGeneration?
     package var transaction = Transaction.plain
+    /// The batches come from several requests. They are refused while single batches have to be held against
+    /// earlier refusals (`RefusedBatches`).
+    package var isJoined = false
 
     package init(generation: ReplicaGeneration? = nil, transaction: Transaction = .plain) {
         self.generation = generation
@@ -185,6 +188,9 @@ extension Partition {
         guard state.machine.isLeading,
             terms.generation == nil || terms.generation == state.machine.generation
         else { throw notLeading(state.machine.phase) }
+        if terms.isJoined, !state.refused.isEmpty {
+            throw Refusal(.invalidRequest, "\(id) takes one batch at a time for now")
+        }
         switch terms.transaction {
         case .plain: break
         case .within(let write): try check(write, &state)

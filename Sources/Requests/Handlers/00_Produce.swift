@@ -28,6 +28,7 @@ internal import ApusWireProtocol
 /// - Transactional batches (KIP-98) are taken from who names its transactional id. Before the first one
 ///   in a partition the transaction's coordinator is asked (KIP-890).
 /// - A broker that has fenced itself closes the connection if another broker may lead one of the partitions.
+/// - Small requests for one partition that are received together share one append (`JoinedProduces`).
 /// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
 final class ProduceHandler: Sendable {
     private let view: CurrentView
@@ -112,6 +113,12 @@ final class ProduceHandler: Sendable {
             return call.close("a produce request that names a partition twice")
         }
         if view.liveness.isSelfFenced, turnsAway(request, call, in: cluster) { return }
+        if delay == 0, memo.deferred != nil || call.connection.hasMoreInput,
+            JoinedProduces.suits(request, call), join(request, call, in: cluster, &memo)
+        {
+            return
+        }
+        memo.finishDeferred()
         var append = ProduceAppend(
             request, correlationID: call.head.correlationID, cluster: cluster, &memo)
         guard delay != nil else {
@@ -121,6 +128,27 @@ final class ProduceHandler: Sendable {
             }
         }
         begin(&append, call, &memo, delay: delay)
+    }
+
+    /// Adds the request to those before it, or lets it wait for those after it. Returns false if it does neither.
+    @inline(never) private func join(
+        _ request: FlatProduceRequest, _ call: Call<ProduceResponse>, in cluster: ClusterView,
+        _ memo: inout ConnectionMemo
+    ) -> Bool {
+        var budget = ValidationBudget(.loop, contentLimit: contentLimit, pool: decompression)
+        if let joined = memo.deferred as? JoinedProduces {
+            guard joined.add(request, call, in: cluster, &budget) else { return false }
+            // Here rather than in the router, so that the time counts for the client's quota.
+            if joined.isFull || !call.connection.hasMoreInput { memo.finishDeferred() }
+            return true
+        }
+        guard call.connection.loop.now >= memo.defersFrom else { return false }
+        let joined = JoinedProduces(like: request, in: cluster, now: world.clock.wall(), &memo) {
+            [self] in conclude($0, $1, delay: 0)
+        }
+        guard let joined, joined.add(request, call, in: cluster, &budget) else { return false }
+        memo.deferred = joined
+        return true
     }
 
     /// Refuses the whole request, unless no other broker can lead any of its partitions.

@@ -111,14 +111,40 @@ extension ProduceAppend {
             terms.transaction = .within(try proofs.write(header, at: next))
         }
         let result = try partition.append(batch, acks: request.acks, now: now, on: terms)
+        accept(result, at: result.firstOffset, in: partition, index)
+        return true
+    }
+
+    /// Instead of `run`, for a request of one batch that has been validated.
+    ///
+    /// - Parameter append: gives the result of the append that the batch is a part of, and the batch's offset.
+    @inline(__always) mutating func run(
+        only batch: Bytes, to partition: Partition,
+        by append: () throws(Refusal) -> (AppendResult, Offset)
+    ) {
+        let (topic, index) = (request.topic(at: topicPosition), partition.id.partition.rawValue)
+        response.beginTopic(request.name(of: topic), topic.id, partitions: 1)
+        do throws(Refusal) {
+            let (result, offset) = try append()
+            accept(result, at: offset, in: partition, index)
+        } catch {
+            partition.meter?.count(.failedProduces)
+            refuse(batch, to: partition, index, error)
+        }
+        partition.meter?.count(.produces)
+        response.endTopic()
+    }
+
+    @inline(__always) private mutating func accept(
+        _ result: AppendResult, at offset: Offset, in partition: Partition, _ index: Int32
+    ) {
         response.add(
-            partition: index, baseOffset: result.firstOffset, logAppendTime: result.logAppendTime,
+            partition: index, baseOffset: offset, logAppendTime: result.logAppendTime,
             logStartOffset: result.logStartOffset)
         if result.isFlushDue || result.awaitsReplicas {
             if waits.isEmpty { waits.reserveCapacity(min(request.batchCount, 64)) }
             waits.append(.init(place: next, partition: partition, kind: .acknowledgement(result)))
         }
-        return true
     }
 
     /// - Parameter replica: this broker's, whether it leads or not.

@@ -2,13 +2,20 @@ internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
+/// Requests that wait for the ones that were received with them, because doing them together costs less.
+protocol DeferredWork: AnyObject {
+    /// Carries them out. Called once, on the connection's loop.
+    func finish(_ memo: inout ConnectionMemo)
+}
+
 /// What one connection remembers between requests, because a client asks much the same each time. Used on the
 /// connection's loop only.
 ///
 /// Invariants:
 /// - It only saves work. With a new memo a request gets the same response.
 /// - It remembers permissions, never denials, and only until the metadata or the principal changes.
-/// - It is small, and keeps no metadata, partition or frame alive.
+/// - It is small, and keeps no metadata, partition or frame alive, except in `deferred`.
+/// - `deferred` is set only while the connection has more input, and is finished before any other request begins.
 struct ConnectionMemo {
     /// A topic by its name or its id, as a request gives it.
     private struct Topic {
@@ -45,6 +52,13 @@ struct ConnectionMemo {
     /// Of the principal and the client id.
     private(set) var quotas: Throttles.Client?
     var topicName = RecentText()
+    var deferred: (any DeferredWork)?
+    /// Nothing is deferred before this time.
+    var defersFrom = MonotonicTime(nanoseconds: .min)
+
+    @inline(__always) mutating func finishDeferred() {
+        if deferred != nil { deferred.take()?.finish(&self) }
+    }
 
     /// Reads the rest of a request's header, and forgets what held for another principal or client id.
     @inline(__always) mutating func readHead(

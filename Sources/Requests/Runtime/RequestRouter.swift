@@ -188,15 +188,19 @@ package final class RequestRouter: ConnectionHandler, Sendable {
     func serve(_ frame: Bytes, on connection: any Connection, as principal: Principal) {
         var memo = ConnectionMemo()
         serve(frame, on: connection, as: principal, &memo)
+        memo.finishDeferred()
     }
 
+    /// Whoever keeps the memo calls its `finishDeferred` when the connection's receiving pauses.
     func serve(
         _ frame: Bytes, on connection: any Connection, as principal: Principal,
         _ memo: inout ConnectionMemo
     ) {
+        defer { if memo.deferred != nil, !connection.hasMoreInput { memo.finishDeferred() } }
         do throws(DecodeError) {
             var reader = ByteReader(frame, elements: rules.maximumElements)
             let key = APIKey(rawValue: try reader.readInt16())
+            if key != .produce { memo.finishDeferred() }
             let version = try reader.readInt16()
             guard key.rawValue >= 0, key.rawValue < routes.count,
                 let route = routes[Int(key.rawValue)]
@@ -313,6 +317,8 @@ final class AnonymousSession: ConnectionHandler {
     func received(frame: Bytes, on connection: any Connection) {
         router.serve(frame, on: connection, as: principal, &memo)
     }
+
+    func receivingPaused(on _: any Connection) { memo.finishDeferred() }
 
     func closed(_ connection: any Connection, reason: String) {
         router.closed(connection, reason: reason)

@@ -78,8 +78,12 @@ final class ClientSession: ConnectionHandler {
         }
     }
 
+    func receivingPaused(on _: any Connection) { memo.finishDeferred() }
+
     func received(frame: Bytes, on connection: any Connection) {
         hasSpoken = true
+        // Not every frame reaches the router.
+        defer { if memo.deferred != nil, !connection.hasMoreInput { memo.finishDeferred() } }
         switch state {
         case .refused: return
         case .certified(let mapping):

@@ -36,6 +36,7 @@ package final class SimulatedConnection: Connection, @unchecked Sendable {
     private var isHeldBack = false
     /// How long the frame is that the handler has at the moment.
     private var deliveredBytes = 0
+    package private(set) var hasMoreInput = false
     /// When the last piece that is on its way here will be here.
     var lastArrival = MonotonicTime(nanoseconds: 0)
 
@@ -197,9 +198,12 @@ extension SimulatedConnection {
     /// Returns how much of the piece was used.
     private func parse(_ piece: Bytes) -> Int {
         var cursor = 0
+        defer { if exchange(&hasMoreInput, with: false) { handler?.receivingPaused(on: self) } }
         while isOpen, cursor == piece.count || !mustHoldBack() {
             switch frames.next(from: piece, at: &cursor, limit: options.maximumFrameBytes) {
-            case .frame(let frame): deliver(frame)
+            case .frame(let frame):
+                hasMoreInput = cursor < piece.count
+                deliver(frame)
             case .needsMore: return cursor
             case .needsMemory: frames.reserve()
             case .violation(let what): close(what)
