@@ -7,7 +7,8 @@ enum CommandLineTool {
         Subject(
             "Producing and fetching",
             [
-                NetworkScenario(), ProduceScenario(), ProduceValidationScenario(), FetchScenario(),
+                NetworkScenario(), ProduceScenario(), ProduceValidationScenario(),
+                DecompressionScenario(), FetchScenario(),
                 TLSFetchScenario(), TLSHandshakeScenario(), SmallRequestsScenario(),
             ]),
         Subject("Starting and idling", [StartupScenario(), IdleScenario()]),
@@ -38,7 +39,7 @@ enum CommandLineTool {
                 ReplicationScenario.idle, SequentialReplicationScenario(),
             ]),
         Subject("Crashes and failover", [CrashStartScenario(), FailoverScenario()]),
-        Subject("Instructions and allocations", [CostsScenario()]),
+        Subject("Instructions and allocations", [CostsScenario.alone, CostsScenario.replicated]),
     ]
     static let scenarios = subjects.flatMap(\.scenarios)
 
@@ -57,6 +58,9 @@ enum CommandLineTool {
           --scale X         multiply the amounts of data by X (1)
           --directory PATH  where files are written while measuring (/tmp)
           --brokerd PATH    the broker to measure (beside this executable)
+        usage: Benchmarks --kafka FOLDER [--warm-rounds N] [OPTION…]
+        Compares with the Apache Kafka in FOLDER. --rounds are those that count (\(Comparison.usualRounds)), after at most
+        --warm-rounds (20) that do not. --results replaces \(Comparison.path).
         """
 
     /// Returns the exit status: 0, 1 when a scenario could not be carried out or fails, 2 for a wrong call.
@@ -77,27 +81,32 @@ enum CommandLineTool {
         var bench = Workbench()
         var names: [String] = []
         var writesResults = false
-        var runs: Int?
+        var (runs, rounds, warmRounds): (Int?, Int?, Int?)
+        var kafka: String?
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             switch argument {
             case "--results": writesResults = true
-            case "--rounds", "--runs":
+            case "--rounds", "--runs", "--warm-rounds":
                 guard let count = rest.popFirst().flatMap({ Int($0) }), count > 0 else {
                     return complain(usage, status: 2)
                 }
-                if argument == "--runs" { runs = count } else { bench.rounds = count }
+                switch argument {
+                case "--runs": runs = count
+                case "--rounds": rounds = count
+                default: warmRounds = count
+                }
             case "--scale":
                 guard let scale = rest.popFirst().flatMap({ Double($0) }), scale > 0 else {
                     return complain(usage, status: 2)
                 }
                 bench.scale = scale
-            case "--directory", "--brokerd":
+            case "--directory", "--brokerd", "--kafka":
                 guard let path = rest.popFirst() else { return complain(usage, status: 2) }
-                if argument == "--brokerd" {
-                    bench.brokerPath = path
-                } else {
-                    bench.directory = path
+                switch argument {
+                case "--brokerd": bench.brokerPath = path
+                case "--kafka": kafka = path
+                default: bench.directory = path
                 }
             case "list":
                 for scenario in scenarios { print("\(scenario.name): \(scenario.summary)") }
@@ -111,11 +120,29 @@ enum CommandLineTool {
             }
         }
         if arguments.isEmpty { return complain(usage, status: 2) }
+        bench.rounds = rounds ?? (kafka == nil ? bench.rounds : Comparison.usualRounds)
+        if let kafka {
+            guard names.isEmpty, runs == nil else { return complain(usage, status: 2) }
+            var comparison = Comparison(bench: bench, kafka: kafka)
+            if let warmRounds { comparison.mostWarmRounds = warmRounds }
+            // Where Kafka lies is of no use to a reader.
+            let shown = arguments.map { $0 == kafka ? "KAFKA" : $0 }.joined(separator: " ")
+            return compare(comparison, command: "scripts/bench " + shown, writes: writesResults)
+        }
         if names.isEmpty { names = scenarios.map(\.name) }
         let command = "scripts/bench " + arguments.joined(separator: " ")
         // A whole run comes between two samples of a figure, so a spread includes slow drift.
         let schedule = repeatElement(names, count: runs ?? (writesResults ? 3 : 1)).flatMap { $0 }
         return measure(schedule, bench, command: writesResults ? command : nil)
+    }
+
+    private static func compare(_ comparison: Comparison, command: String, writes: Bool) -> CInt {
+        do throws(BenchmarkFailed) {
+            let report = try comparison.run(command: command)
+            print(report)
+            if writes { try writeFile(Comparison.path, report) }
+            return 0
+        } catch { return complain("\(error)", status: 1) }
     }
 
     private static func measure(_ names: [String], _ bench: Workbench, command: String?) -> CInt {

@@ -10,9 +10,12 @@ struct PartitionReader {
     /// The most that one request asks for.
     let fetchBytes: Int
     /// Of the next record.
-    private(set) var offset: Int64 = 0
+    private(set) var offset: Int64
 
-    init(socket: BlockingSocket, topic: String, partition: Int32, fetchBytes: Int) {
+    init(
+        socket: BlockingSocket, topic: String, partition: Int32, fetchBytes: Int, offset: Int64 = 0
+    ) {
+        self.offset = offset
         self.socket = socket
         self.topic = topic
         self.partition = partition
@@ -21,10 +24,11 @@ struct PartitionReader {
 
     /// Fetches what comes next, at least one batch, and shows each whole batch to `visit`.
     ///
+    /// - Parameter emptyResponses: so many may come first, each after half a second.
     /// - Returns: how many bytes came. A batch cut off at the end is sent again, and counts as often
     ///   as it is sent.
     mutating func next(
-        _ visit: (RecordBatch) throws(BatchError) -> Void = { _ in }
+        emptyResponses: Int = 0, _ visit: (RecordBatch) throws(BatchError) -> Void = { _ in }
     ) throws(BenchmarkFailed) -> Int {
         try socket.send(
             KafkaClient.fetchFrame(
@@ -42,6 +46,9 @@ struct PartitionReader {
                 offset = batch.header.nextOffset.rawValue
             }
         } catch { throw BenchmarkFailed("a fetch answered no batches: \(error)") }
+        if offset == before, emptyResponses > 0 {
+            return try next(emptyResponses: emptyResponses - 1, visit)
+        }
         guard offset > before else { throw BenchmarkFailed("no record at offset \(before)") }
         return records.count
     }

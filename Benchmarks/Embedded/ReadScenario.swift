@@ -75,7 +75,7 @@ struct ReadScenario: Scenario {
             Figure(what: "one after another", unit: "records/s", ours: ours, limit: limit),
             Figure(
                 what: "lent by forEachRecord", unit: "records/s", ours: lent, limit: limit,
-                budget: .atLeast(13e6)),
+                budget: .ratioAtLeast(0.3)),
         ]
     }
 
@@ -140,7 +140,7 @@ struct ReadScenario: Scenario {
 }
 
 /// Places all over, the same in each run.
-private struct Scatter {
+struct Scatter {
     private var state: UInt64 = 1
 
     mutating func next(below bound: Int) -> Int {

@@ -69,12 +69,20 @@ final class ChildProcess {
         return wait()
     }
 
+    /// Ends it by a signal that it does not handle, but that a tool which runs it can see.
+    func interrupt() { kill(pid, SIGUSR2) }
+
     /// Waits for its end; returns as `stop` does.
     func wait() -> CInt? {
         var status: CInt = 0
         while unsafe waitpid(pid, &status, 0) < 0 && errno == EINTR {}
         hasEnded = true
         return status & 0x7f == 0 ? status >> 8 & 0xff : nil
+    }
+
+    var isRunning: Bool {
+        if !hasEnded, waitpid(pid, nil, WNOHANG) == pid { hasEnded = true }
+        return !hasEnded
     }
 
     // MARK: What it uses
@@ -151,6 +159,9 @@ final class Served {
         else { throw BenchmarkFailed("not ready: \(readStatusFile(process.errors) ?? "")") }
         self.port = port
     }
+
+    /// For a child that has been told its port, and says nothing when it is ready.
+    init(_ process: ChildProcess, port: UInt16) { (self.process, self.port) = (process, port) }
 
     func connect() throws(BenchmarkFailed) -> BlockingSocket { try BlockingSocket(port: port) }
 

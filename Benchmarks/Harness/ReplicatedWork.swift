@@ -69,7 +69,7 @@ struct ReplicatedWork {
         }
     }
 
-    /// All system calls for one operation, and those that send. Empty without strace.
+    /// All system calls for one operation, those that send, and those that read a file. Empty without strace.
     func systemCalls(count: Int) throws(BenchmarkFailed) -> [Double] {
         guard (try? PosixFileSystem().attributes(Self.strace)) != nil else { return [] }
         return try bench.withDirectory { (directory) throws(BenchmarkFailed) in
@@ -116,7 +116,9 @@ struct ReplicatedWork {
             let names = words.compactMap { word in
                 word.firstIndex(of: UInt8(ascii: "(")).map { word[..<$0] }
             }.filter { !$0.isEmpty }
-            return [Double(names.count), Double(names.count { $0.starts(with: "send".utf8) })]
+            return ["", "send", "pread"].map { start in
+                Double(names.count { $0.starts(with: start.utf8) })
+            }
         } catch { throw BenchmarkFailed("\(error)") }
     }
 }

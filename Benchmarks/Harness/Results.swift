@@ -84,21 +84,17 @@ struct Results {
         }
     }
 
-    private static func spread(_ values: [Double]) -> String {
+    static func spread(_ values: [Double]) -> String {
         guard values.count > 1, let low = values.min(), let high = values.max() else { return "" }
         return "\(short(low))–\(short(high))"
     }
 
     /// Replaces the whole file, so that it never mixes the figures of two builds or machines.
     func write(_ subjects: [Subject], command: String) throws(BenchmarkFailed) {
-        let text = markdown(subjects, command: command, machine: Self.machine())
-        do throws(FileError) {
-            let file = try PosixFileSystem().open(Self.path, .replace)
-            try file.write(Bytes(text), at: 0)
-        } catch { throw BenchmarkFailed("\(error)") }
+        try writeFile(Self.path, markdown(subjects, command: command, machine: Self.machine()))
     }
 
-    private static func machine() -> String {
+    static func machine() -> String {
         let text = readStatusFile("/proc/cpuinfo")
         let model = text?.split(separator: "\n").first { $0.hasPrefix("model name") }
         let name = model?.split(separator: ":").last.map { String($0.dropFirst()) }

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Synchronization
 
 /// Runs `body` for each number below `count`, each on a thread of its own, and returns when all are
 /// done.
@@ -28,4 +29,21 @@ func onThreads(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
         threads.append(thread)
     }
     for thread in threads { pthread_join(thread, nil) }
+}
+
+/// As `onThreads`. Returns what each thread has returned, or throws the first error.
+func results<Value: Sendable>(
+    ofThreads count: Int, _ body: @escaping @Sendable (Int) throws(BenchmarkFailed) -> Value
+) throws(BenchmarkFailed) -> [Value] {
+    let found = Mutex<(values: [Value?], error: BenchmarkFailed?)>(
+        (Array(repeating: nil, count: count), nil))
+    onThreads(count) { number in
+        do throws(BenchmarkFailed) {
+            let value = try body(number)
+            found.withLock { $0.values[number] = value }
+        } catch { found.withLock { $0.error = $0.error ?? error } }
+    }
+    let (values, error) = found.withLock { $0 }
+    if let error { throw error }
+    return values.compactMap { $0 }
 }

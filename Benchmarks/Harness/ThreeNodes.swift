@@ -29,9 +29,40 @@ struct ThreeNodes {
         }
         return found.sorted { $0.partitionIndex < $1.partitionIndex }.map { Int($0.leaderId) }
     }
+
+    func deleteTopic(_ topic: String) throws(BenchmarkFailed) {
+        var request = DeleteTopicsRequest()
+        (request.topicNames, request.timeoutMs) = ([topic], 60_000)
+        let response = try KafkaClient(socket: try nodes[0].connect()).call(request, version: 4)
+        guard response.responses.first?.errorCode == 0 else {
+            throw BenchmarkFailed("\(topic) was not deleted: \(response)")
+        }
+    }
+
+    /// Creates the topic "t", and a producer that sends a request for each of its partitions.
+    func transactionProducer(partitions: Int, _ kind: TransactionProducer.Kind)
+        throws(BenchmarkFailed) -> TransactionProducer
+    {
+        let leaders = try createTopic("t", partitions: partitions)
+        let clients = try nodes.map { (node) throws(BenchmarkFailed) in
+            KafkaClient(socket: try node.connect())
+        }
+        // Each node has to know the coordinator before it can verify a partition.
+        var coordinator = 0
+        for client in clients { coordinator = try TransactionProducer.coordinator(asking: client) }
+        return try TransactionProducer(
+            KafkaClient(socket: try nodes[coordinator].connect()), partitions: partitions, kind,
+            leaders: leaders.map { clients[$0] })
+    }
 }
 
 extension Workbench {
+    static let clusterSettings = [
+        "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
+        // Leaders are looked up once, and must stay.
+        "broker.session.timeout.ms=9000",
+    ]
+
     /// Lends three nodes, with `min.insync.replicas=2`.
     ///
     /// - Parameters:
@@ -50,10 +81,7 @@ extension Workbench {
                     [
                         "node.id=\(id)", "controller.quorum.voters=\(voters)",
                         "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
-                        "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
-                        // Leaders are looked up once, and must stay.
-                        "broker.session.timeout.ms=9000",
-                    ] + settings(id), under: tool)
+                    ] + Self.clusterSettings + settings(id), under: tool)
             }
             let nodes = try started.map { (process) throws(BenchmarkFailed) in try Served(process) }
             return try body(ThreeNodes(nodes: nodes))

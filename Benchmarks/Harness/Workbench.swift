@@ -112,6 +112,20 @@ func monotonicSeconds() -> Double {
     Double(PosixClock().monotonic().nanoseconds) / 1e9
 }
 
+/// Processor time of the calling thread, in seconds.
+func threadSeconds() -> Double {
+    var time = timespec()
+    unsafe clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
+}
+
+/// Replaces a file.
+func writeFile(_ path: String, _ text: String) throws(BenchmarkFailed) {
+    do throws(FileError) {
+        try PosixFileSystem().open(path, .replace).write(Bytes(text), at: 0)
+    } catch { throw BenchmarkFailed("\(error)") }
+}
+
 func pause(milliseconds: Int) { pause(seconds: Double(milliseconds) / 1000) }
 
 func pause(seconds: Double) {

@@ -6,13 +6,25 @@ internal import LogCore
 ///
 /// A process runs once without the operation and once with many. The difference is theirs.
 /// A broker's counts vary by a few percent between runs, so an operation fails only if every round is over a threshold.
-/// Requests are sent a hundred at a time, those of transactions one by one. The thresholds keep what was reached; they are no goals.
+/// Requests are sent a hundred at a time, unless the operation says otherwise, and those of transactions one by one.
+/// The thresholds keep what was reached; they are no goals.
 struct CostsScenario: Scenario {
-    let name = "costs"
-    let summary = "instructions, allocations and bytes of one operation, against thresholds"
+    static let alone = CostsScenario(
+        name: "costs",
+        summary: "instructions, allocations and bytes of one operation, against thresholds",
+        operations: Operation.allCases.filter { $0 != .replicate })
+    static let replicated = CostsScenario(
+        name: "replication-costs", summary: "three replicas: the same for one record after another",
+        operations: [.replicate])
+
+    let name: String
+    let summary: String
+    private let operations: [Operation]
 
     private enum Operation: String, CaseIterable {
         case produce = "a produce of 100 bytes"
+        case loneProduce = "a produce of 100 bytes, one at a time"
+        case replicate = "a produce of 100 bytes, one at a time, all three nodes"
         case guardedProduce = "a produce of 100 bytes, with ACLs and quotas"
         case fetch = "a fetch of one batch"
         case commit = "a commit of one offset"
@@ -22,9 +34,11 @@ struct CostsScenario: Scenario {
         case lend = "a batch of one record, lent"
 
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
+        /// Without any, the operation is only reported.
         var thresholds: [Double] {
             switch self {
             case .produce: [11_350, 1, 130]
+            case .loneProduce, .replicate: []
             case .guardedProduce: [13_500, 1, 130]
             case .fetch: [23_200, 14, 1530]
             case .commit: [75_000, 41, 4900]
@@ -36,7 +50,17 @@ struct CostsScenario: Scenario {
         }
 
         /// Operations that need the same preparation share the run without them.
-        var baseline: Self { isEmbedded ? .append : self == .fetch ? .produce : self }
+        var baseline: Self {
+            isEmbedded ? .append : [.fetch, .loneProduce].contains(self) ? .produce : self
+        }
+
+        var timesABlock: Int {
+            switch self {
+            case .transaction: 5
+            case .loneProduce: 25
+            default: CostsScenario.blockSize
+            }
+        }
 
         var isEmbedded: Bool { Self.embedded.contains(self) }
         static let embedded: [Self] = [.append, .read, .lend]
@@ -44,12 +68,11 @@ struct CostsScenario: Scenario {
 
     private static let units = ["instructions", "allocations", "bytes"]
     private static let (blocks, blockSize) = (40, 100)
-    private static let transactionsABlock = 5
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         var baselines: [Operation: [Double]] = [:]
         var figures: [Figure] = []
-        for operation in Operation.allCases {
+        for operation in operations {
             var round: [Figure] = []
             for _ in 0..<bench.rounds {
                 round = try measure(operation, &baselines[operation.baseline], bench)
@@ -70,40 +93,44 @@ struct CostsScenario: Scenario {
         let without = if let baseline { baseline } else { try count(operation, 0, bench) }
         baseline = without
         let totals = try count(operation, Self.blocks, bench)
-        let times =
-            Self.blocks * (operation == .transaction ? Self.transactionsABlock : Self.blockSize)
+        let times = Self.blocks * operation.timesABlock
         return Self.units.enumerated().map { index, unit in
             Figure(
                 what: operation.rawValue, unit: unit,
                 ours: (totals[index] - without[index]) / Double(times),
-                budget: .threshold(operation.thresholds[index]))
+                budget: operation.thresholds.dropFirst(index).first.map { .threshold($0) })
         }
     }
 
-    /// What a whole process takes, in the order of `units`.
+    /// What whole processes take, in the order of `units`.
     private func count(_ operation: Operation, _ blocks: Int, _ bench: Workbench)
         throws(BenchmarkFailed) -> [Double]
     {
         var counts: [Double] = []
         // They say "Collected : 1234" and "Total: 1,234 bytes in 56 blocks".
         for (tool, label) in [("callgrind", "Collected"), ("dhat", "Total:")] {
-            let report = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
+            let reports = try bench.withDirectory { (directory) throws(BenchmarkFailed) in
                 let command = [
                     "env", "SWIFT_DETERMINISTIC_HASHING=1", "valgrind", "--tool=\(tool)",
                     "--num-callers=1",
-                    "--\(tool)-out-file=/dev/null", "--log-file=\(directory)/report",
+                    "--\(tool)-out-file=/dev/null", "--log-file=\(directory)/report-%p",
                 ]
-                try (operation.isEmbedded ? runStore : runBroker)(
-                    operation, blocks, command, directory, bench)
-                // The totals follow a warning for each system call that valgrind does not know.
-                let file = try? PosixFileSystem().open(directory + "/report", .read)
-                return (try? file?.read(count: file?.size() ?? 0, at: 0))?.text ?? ""
+                let run =
+                    operation.isEmbedded ? runStore : operation == .replicate ? runThree : runBroker
+                try run(operation, blocks, command, directory, bench)
+                let names = (try? PosixFileSystem().list(directory)) ?? []
+                return names.filter { $0.hasPrefix("report-") }.map { name in
+                    // The totals follow a warning for each system call that valgrind does not know.
+                    let file = try? PosixFileSystem().open("\(directory)/\(name)", .read)
+                    return (try? file?.read(count: file?.size() ?? 0, at: 0))?.text ?? ""
+                }
             }
-            let words = report.split(separator: "\n").map { $0.split(separator: " ") }.first {
-                $0.contains { $0 == label }
+            let totals = reports.map { report -> [Double] in
+                let lines = report.split(separator: "\n").map { $0.split(separator: " ") }
+                let words = lines.first { $0.contains { $0 == label } } ?? []
+                return words.compactMap { Double(String($0.filter { $0 != "," })) }.reversed()
             }
-            counts += (words ?? []).compactMap { Double(String($0.filter { $0 != "," })) }
-                .reversed()
+            counts += totals.dropFirst().reduce(totals.first ?? []) { zip($0, $1).map(+) }
         }
         guard counts.count == Self.units.count, !counts.contains(0) else {
             throw BenchmarkFailed("valgrind counted \(counts), expected were \(Self.units)")
@@ -126,7 +153,7 @@ struct CostsScenario: Scenario {
         if operation == .transaction {
             try client.createTopic("t", partitions: 10)
             var producer = try TransactionProducer(client, partitions: 10, .firstGeneration)
-            for _ in 0...blocks * Self.transactionsABlock { try producer.send(10) }
+            for _ in 0...blocks * operation.timesABlock { try producer.send(10) }
             return try broker.stop()
         }
         try client.createTopic("t", partitions: 1)
@@ -134,6 +161,10 @@ struct CostsScenario: Scenario {
         let produce = KafkaClient.produceFrame(
             topic: "t", try KafkaClient.batch(bytes: 0, value: 100))
         _ = try client.produceFirst(produce)
+        if operation == .loneProduce {
+            for _ in 0..<blocks * operation.timesABlock { _ = try client.produceFirst(produce) }
+            return try broker.stop()
+        }
         var commit = OffsetCommitRequest()
         (commit.groupId, commit.topics) = ("g", [.init("t", partitions: 0..<1, offset: 1)])
         // The number of retries depends on the machine's load, and each is counted. So they are
@@ -162,6 +193,23 @@ struct CostsScenario: Scenario {
             }
         }
         try broker.stop()
+    }
+
+    private func runThree(
+        _ operation: Operation, _ blocks: Int, _ tool: [String], _: String, _ bench: Workbench
+    ) throws(BenchmarkFailed) {
+        func settings(of _: Int) -> [String] { ["num.network.threads=1"] }
+        try bench.withThreeNodes(settings: settings, under: tool) {
+            (cluster) throws(BenchmarkFailed) in
+            let leader = try cluster.createTopic("t", partitions: 1)[0]
+            let client = KafkaClient(socket: try cluster.nodes[leader].connect())
+            let produce = KafkaClient.produceFrame(
+                topic: "t", acks: -1, try KafkaClient.batch(bytes: 0, value: 100))
+            for _ in 0...blocks * operation.timesABlock { _ = try client.produceFirst(produce) }
+            // A clean stop would move leaders, at a cost that varies.
+            for node in cluster.nodes { node.process.interrupt() }
+            for node in cluster.nodes { _ = node.process.wait() }
+        }
     }
 
     /// A broker writes the reserve of its metadata log shortly after its start. That costs as much as

@@ -10,7 +10,7 @@ struct ProduceValidationScenario: Scenario {
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         var figures: [Figure] = []
-        for compression: Compression in [.none, .lz4] {
+        for compression: Compression in [.none, .lz4, .snappy, .gzip] {
             for value in [100, 1000] {
                 let batches = ProducedBatches(
                     bytes: Self.batchBytes, count: bench.scaled(1 << 29) / Self.batchBytes,

@@ -36,18 +36,7 @@ struct ReplicatedTransactionsScenario: Scenario {
 
     private func work(_ bench: Workbench, _ kind: TransactionProducer.Kind) -> ReplicatedWork {
         ReplicatedWork(bench: bench) { (cluster) throws(BenchmarkFailed) in
-            let leaders = try cluster.createTopic("t", partitions: Self.partitions)
-            let clients = try cluster.nodes.map { (node) throws(BenchmarkFailed) in
-                KafkaClient(socket: try node.connect())
-            }
-            // Each node has to know the coordinator before it can verify a partition.
-            var coordinator = 0
-            for client in clients {
-                coordinator = try TransactionProducer.coordinator(asking: client)
-            }
-            var producer = try TransactionProducer(
-                KafkaClient(socket: try cluster.nodes[coordinator].connect()),
-                partitions: Self.partitions, kind, leaders: leaders.map { clients[$0] })
+            var producer = try cluster.transactionProducer(partitions: Self.partitions, kind)
             return { () throws(BenchmarkFailed) in try producer.send(Self.records) }
         }
     }

@@ -108,10 +108,10 @@ enum ReplicationScenario: String, Scenario {
                 ours: leader, limit: receiving + 2 * sending, budget: .ratioAtMost(1.3)),
             Figure(
                 what: "the leader, beside one bare loop that does all that for two followers",
-                unit: "CPU s/GB", ours: leader, limit: leading, budget: .ratioAtMost(1.3)),
+                unit: "CPU s/GB", ours: leader, limit: leading, budget: .ratioAtMost(1.2)),
             Figure(
                 what: "a follower, beside receive, CRC and write", unit: "CPU s/GB",
-                ours: follower, limit: receiving, budget: .ratioAtMost(1.3)),
+                ours: follower, limit: receiving, budget: .ratioAtMost(1.2)),
         ]
     }
 

@@ -20,7 +20,10 @@ struct SequentialReplicationScenario: Scenario {
             try work.measure(count: count, into: &ours)
         }
         let calls = zip(
-            [("system calls", Budget.atMost(24)), ("those that send", Budget.threshold(5.2))],
+            [
+                ("system calls", Budget.atMost(22)), ("those that send", Budget.threshold(5.2)),
+                ("those that read a file", Budget.threshold(0.2)),
+            ],
             try work.systemCalls(count: bench.scaled(500)))
         return [
             Figure(

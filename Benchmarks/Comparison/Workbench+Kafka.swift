@@ -1,0 +1,71 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+extension Workbench {
+    private static let startSeconds = 300.0
+
+    /// As `withThreeNodes`, with nodes of Apache Kafka. Its scripts choose the JVM's options as they usually do,
+    /// so `KAFKA_HEAP_OPTS` and the like apply. Nothing is written into the installation.
+    func withKafka<Result>(
+        installedIn folder: String, _ settings: [String],
+        _ body: (ThreeNodes) throws(BenchmarkFailed) -> Result
+    ) throws(BenchmarkFailed) -> Result {
+        try withDirectory { (directory) throws(BenchmarkFailed) in
+            let ports = try LimitServer.freePorts(6)
+            let voters = (0..<3).map { "\($0)@127.0.0.1:\(ports[3 + $0])" }.joined(separator: ",")
+            func script(_ name: String, _ arguments: [String], for id: Int) throws(BenchmarkFailed)
+                -> ChildProcess
+            {
+                // Nobody reads its standard output. The script's process becomes the JVM.
+                let shell = ["sh", "-c", #"exec "$@" >&2"#, "sh", "\(folder)/bin/\(name)"]
+                return try ChildProcess(
+                    "env", ["LOG_DIR=\(directory)/logs-\(id)"] + shell + arguments,
+                    errors: "\(directory)/\(id).log")
+            }
+            let files = try (0..<3).map { (id) throws(BenchmarkFailed) in
+                let lines = [
+                    "process.roles=broker,controller", "node.id=\(id)",
+                    "controller.quorum.voters=\(voters)", "log.dirs=\(directory)/\(id)",
+                    "listeners=PLAINTEXT://127.0.0.1:\(ports[id]),CONTROLLER://127.0.0.1:\(ports[3 + id])",
+                    "advertised.listeners=PLAINTEXT://127.0.0.1:\(ports[id])",
+                ]
+                let file = "\(directory)/\(id).properties"
+                try writeFile(
+                    file, (lines + Self.clusterSettings + settings).joined(separator: "\n"))
+                let format = try script(
+                    "kafka-storage.sh", ["format", "-t", "QXB1c0JlbmNobWFya3MwMA", "-c", file],
+                    for: id)
+                guard format.wait() == 0 else { throw failure("was not formatted", format) }
+                return file
+            }
+            let nodes = try files.enumerated().map { (id, file) throws(BenchmarkFailed) in
+                Served(try script("kafka-server-start.sh", [file], for: id), port: ports[id])
+            }
+            let cluster = ThreeNodes(nodes: nodes)
+            try cluster.waitForBrokers(seconds: Self.startSeconds)
+            return try body(cluster)
+        }
+    }
+
+    private func failure(_ what: String, _ process: ChildProcess) -> BenchmarkFailed {
+        BenchmarkFailed("a Kafka node \(what): \(readStatusFile(process.errors) ?? "")")
+    }
+}
+
+extension ThreeNodes {
+    /// Returns when every node serves, and knows all three.
+    func waitForBrokers(seconds: Double) throws(BenchmarkFailed) {
+        let deadline = monotonicSeconds() + seconds
+        for node in nodes {
+            while (try? KafkaClient(socket: node.connect()).call(MetadataRequest(), version: 9))?
+                .brokers.count != nodes.count
+            {
+                if monotonicSeconds() > deadline || !node.process.isRunning {
+                    let log = readStatusFile(node.process.errors) ?? ""
+                    throw BenchmarkFailed("a node does not serve: \(log)")
+                }
+                pause(milliseconds: 200)
+            }
+        }
+    }
+}
