@@ -90,13 +90,14 @@ let package = Package(
         // The server's libraries. Each may also import what lies below those that it names.
         module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
         module("Peers", ["ApusRequesting", "ApusNetworking"]),
+        module("ZooKeeper", ["ApusNetworking", "ApusSecurity"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata"]),
         module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusLogEngine"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
-        module("Server", ["ApusMetrics", "ApusConsole", "LogCore"]),
+        module("Server", ["ApusMetrics", "ApusConsole", "ApusZooKeeper", "LogCore"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(
@@ -218,6 +219,7 @@ let package = Package(
                 "LogCore", "ApusLogShapes",
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
+        tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.

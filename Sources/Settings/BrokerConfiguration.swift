@@ -17,6 +17,8 @@ package struct BrokerConfiguration: Sendable {
     package let nodeID: BrokerID
     package let roles: Set<ProcessRole>
     package let quorum: QuorumConfiguration
+    /// nil unless the node finds its cluster through ZooKeeper.
+    package let zooKeeper: ZooKeeperConfiguration?
     /// The id of the cluster that this node may found or join while its directories are empty; nil
     /// for any. Used only at the start.
     package var initialClusterID: String?
@@ -93,6 +95,7 @@ package struct BrokerConfiguration: Sendable {
         roles = Set(values.list("process.roles").compactMap(ProcessRole.init))
         quorum = QuorumConfiguration(
             values, isController: roles.contains(.controller), addresses)
+        zooKeeper = ZooKeeperConfiguration(layers)
         rack = values.optionalText("broker.rack")
         logDirectories = values.logDirectories
         cordonedDirectories = values.list("cordoned.log.dirs")
@@ -285,6 +288,8 @@ package struct BrokerAddresses: Sendable {
     package var metricsListener: ListenerAddress?
     package var console: ListenerAddress?
     package var interBrokerListenerName = ""
+    /// The listener whose host and security the controller listener has, if `zookeeper.connect` implies that.
+    package var impliedListenerModel: String?
     var connectionLimits: [String: Int] = [:]
     /// By the names of listeners.
     var protocols: [String: SecurityProtocol] = [:]

@@ -57,6 +57,9 @@ package enum ConfigurationDocumentation {
                 + "\(entry.value.reason)."
         }
         let others = [
+            "- With `zookeeper.connect`: `zookeeper.set.acl`, `zookeeper.ssl.client.enable` and "
+                + "`zookeeper.metadata.migration.enable`, unless `false`. See "
+                + "[ZooKeeper](operating/zookeeper.md#settings) for the other settings of that time.",
             "- `GSSAPI` on a SASL listener: Kerberos is not supported.",
             "- A reference to a [config provider](operating/kubernetes.md#config-providers) that is not built in, or has no value.",
             "- For one listener: "
@@ -78,8 +81,7 @@ package enum ConfigurationDocumentation {
             "",
             (prefixes + names).joined(separator: ", ") + ".",
             "", "## Kafka's settings that are refused", "",
-        ] + KnownKeys.refusedPrefixes.map { "- `\($0.prefix)*`: \($0.reason)." } + conditional
-            + others
+        ] + conditional + others
     }
 
     private static func table(_ keys: [ConfigurationKey]) -> [String] {

@@ -24,6 +24,8 @@ package struct ConfigurationLayers: Sendable {
     var isLogDirOnePath = false
     /// Those of `atStart` whose value came from a config provider.
     var providedNames: Set<String> = []
+    /// See `BrokerAddresses.impliedListenerModel`.
+    var impliedListenerModel: String?
 
     /// The same with other settings that were changed while the broker runs, as far as they pass.
     package func applying(
@@ -86,7 +88,7 @@ package struct ConfigurationLayers: Sendable {
     }
 
     package var values: ConfigurationValues {
-        ConfigurationValues(isLogDirOnePath: isLogDirOnePath) { value($0) }
+        ConfigurationValues(isLogDirOnePath: isLogDirOnePath) { value(standIn(for: $0)) }
     }
 }
 

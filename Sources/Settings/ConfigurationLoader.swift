@@ -39,10 +39,12 @@ package struct ConfigurationLoader {
         let provided = ProvidedSettings(properties, files: files, variable: variable)
         loader.provided = provided
         loader.layers.providedNames = Set(provided.written.keys)
-        let properties = provided.properties
-        loader.take(properties)
+        let era = ZooKeeperEra(provided.properties)
+        (loader.problems, loader.ignoredNames) = (era.problems, era.ignored)
+        loader.take(era.properties)
         loader.chooseLogDir(files)
-        let addresses = loader.checkTogether()
+        let addresses = loader.checkTogether(controlPlane: era.controlPlane)
+        loader.layers.impliedListenerModel = addresses.impliedListenerModel
         loader.warnings = loader.warnings.map(provided.hidingValues)
         if !loader.problems.isEmpty {
             throw ConfigurationProblems(lines: loader.problems.map(provided.hidingValues))
@@ -96,13 +98,15 @@ package struct ConfigurationLoader {
     }
 
     /// Finds what is wrong between values.
-    private mutating func checkTogether() -> BrokerAddresses {
+    private mutating func checkTogether(controlPlane: String? = nil) -> BrokerAddresses {
         checkNode()
         checkDirectories()
-        let addresses = addresses()
+        var addresses = addresses()
+        let model = checkZooKeeper(&addresses, controlPlane: controlPlane)
         checkQuorum(addresses)
         checkLimits(addresses)
         checkSecurity(addresses)
+        if let model { addImpliedListener(like: model, to: &addresses) }
         checkTimes()
         checkConsumerGroups()
         checkShareGroups()

@@ -21,9 +21,6 @@ package enum KnownKeys {
     static func isKnown(_ name: String) -> Bool { answer(toGeneral: name, "") != nil }
 
     private static func answer(toGeneral name: String, _ value: String) -> Answer? {
-        for (prefix, reason) in refusedPrefixes where name.hasPrefix(prefix) {
-            return .refused(reason)
-        }
         if let refusal = refusedUnless[name] {
             let value = ConfigurationText.trim(value).lowercased()
             let isHarmless = value.isEmpty || refusal.harmless.contains { $0.lowercased() == value }
@@ -82,13 +79,6 @@ package enum KnownKeys {
     /// Ignoring these for one listener would leave it open while its operator thinks it closed.
     static let accessNames = ["allow.everyone.if.no.acl.found", "authorizer.class.name"]
 
-    static let refusedPrefixes: [(prefix: String, reason: String)] = [
-        (
-            "zookeeper.",
-            "there is no ZooKeeper here: the cluster's metadata lives in the brokers' own log"
-        )
-    ]
-
     /// Settings that ask for something that is not done, unless they are empty or have a harmless value.
     static let refusedUnless: [String: (harmless: [String], reason: String)] = [
         "create.topic.policy.class.name": ([], "policies in Java classes cannot be enforced"),
@@ -109,14 +99,14 @@ package enum KnownKeys {
         ),
         "client.quota.callback.class": ([], "quota callbacks in Java classes cannot be run"),
         "remote.log.storage.system.enable": (["false"], "tiered storage is not supported"),
-        "control.plane.listener.name": ([], "Kafka has it in ZooKeeper mode only"),
+        "control.plane.listener.name": ([], "it needs zookeeper.connect"),
     ]
 
     static let acceptedPrefixes: [String] = [
         "config.providers.", "confluent.", "delegation.token.", "log4j.", "password.encoder.",
         "rlmm.config.",
         "rsm.config.", "remote.log.", "group.coordinator.", "group.share.", "group.streams.",
-        "share.coordinator.",
+        "share.coordinator.", "zookeeper.",
     ]
 
     package static let accepted: Set<String> = [
@@ -149,7 +139,7 @@ package enum KnownKeys {
         "replica.fetch.response.max.bytes", "replica.fetch.wait.max.ms",
         "replica.socket.receive.buffer.bytes", "replica.socket.timeout.ms",
         "replication.quota.window.num", "replication.quota.window.size.seconds",
-        "request.timeout.ms", "reserved.broker.max.id", "sasl.client.callback.handler.class",
+        "request.timeout.ms", "sasl.client.callback.handler.class",
         "sasl.kerberos.kinit.cmd", "sasl.kerberos.min.time.before.relogin",
         "sasl.kerberos.principal.to.local.rules", "sasl.kerberos.service.name",
         "sasl.kerberos.ticket.renew.jitter", "sasl.kerberos.ticket.renew.window.factor",
@@ -174,6 +164,10 @@ package enum KnownKeys {
         "telemetry.max.bytes", "transaction.two.phase.commit.enable",
         "unclean.leader.election.interval.ms", "unstable.api.versions.enable",
         "unstable.feature.versions.enable",
+        // Of Kafka with ZooKeeper. `ZooKeeperEra` acts on the first four.
+        "advertised.host.name", "advertised.port", "host.name", "port",
+        "controller.message.queue.size", "log.cleanup.interval.mins", "quota.consumer.default",
+        "quota.producer.default", "replica.lag.max.messages",
     ]
 
     /// For the nearest right name.

@@ -6,7 +6,7 @@ package import ApusSecurity
 /// As in Kafka:
 /// - `listener.name.NAME.MECHANISM.sasl.jaas.config` counts over the file.
 /// - A listener uses the section `name.KafkaServer` if there is one, and else `KafkaServer`.
-/// - The file is not read if no listener uses SASL.
+/// - Nothing is taken from the file if no listener uses SASL.
 package struct ListenerLogins {
     package private(set) var settings: [Property] = []
     /// Why the file, or a part of it, is not used. The settings may be complete without it.
@@ -14,6 +14,13 @@ package struct ListenerLogins {
 
     package init(_ properties: [Property], _ options: JavaOptions, _ files: any FileSystem) {
         let given = GivenSettings(properties)
+        if given[ZooKeeperConfiguration.key] != nil,
+            let file = try? LoginFile(namedIn: options, files), file.has("Client")
+        {
+            problems = [
+                "\(file.path): the section Client has no effect: Apus does not log in to ZooKeeper"
+            ]
+        }
         guard options.loginFile != nil, !given.saslListenerNames.isEmpty else { return }
         do {
             guard let file = try LoginFile(namedIn: options, files) else { return }

@@ -22,12 +22,16 @@ package struct QuorumConfiguration: Sendable {
     package let joinsByItself: Bool
     package let heartbeatMilliseconds: Int64
     package let isController: Bool
+    private let usesZooKeeper: Bool
 
     package init(
         _ values: ConfigurationValues, isController: Bool, _ addresses: BrokerAddresses
     ) {
         self.isController = isController
-        let name = values.list("controller.listener.names").first?.uppercased() ?? "CONTROLLER"
+        usesZooKeeper = values.optionalText(ZooKeeperConfiguration.key) != nil
+        let name =
+            values.list("controller.listener.names").first?.uppercased()
+            ?? (usesZooKeeper ? ZooKeeperConfiguration.listenerName : "CONTROLLER")
         listenerName = name
         namedVoters = values.list("controller.quorum.voters").compactMap {
             QuorumVoter(setting: $0, listener: name)
@@ -48,7 +52,9 @@ package struct QuorumConfiguration: Sendable {
     }
 
     /// Whether the settings know of no other controller, so that this one may begin a cluster by itself.
-    package var isAlone: Bool { isController && namedVoters.count <= 1 && otherServers.isEmpty }
+    package var isAlone: Bool {
+        isController && namedVoters.count <= 1 && otherServers.isEmpty && !usesZooKeeper
+    }
 
     /// The voters where the metadata log names none: those of the settings; a controller that is alone is
     /// the only one.

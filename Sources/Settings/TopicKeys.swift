@@ -5,6 +5,7 @@ extension ConfigurationKey {
     static let brokerGroups: [(title: String, keys: [ConfigurationKey])] = [
         ("Node and cluster", nodeKeys),
         ("Metadata quorum", quorumKeys),
+        ("ZooKeeper", zooKeeperKeys),
         ("Network", networkKeys),
         ("Security", securityKeys),
         ("Topics and clients", topicManagementKeys),

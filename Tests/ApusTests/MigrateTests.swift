@@ -136,7 +136,7 @@ internal import Testing
     @Test(
         "a file has the blockers that brokerd would refuse, and no secret is repeated",
         arguments: [
-            ("zookeeper.connect=z:2181", "no ZooKeeper"),
+            ("zookeeper.connect=z:2181", "a cluster that uses ZooKeeper"),
             ("remote.log.storage.system.enable=true", "tiered storage"),
             ("principal.builder.class=a.B", "Java classes"),
             ("delegation.token.secret.key=hunter2", "delegation tokens"),

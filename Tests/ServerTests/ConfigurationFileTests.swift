@@ -133,7 +133,7 @@ struct CommandLineTests {
                 num.partitons=1
                 log.segment.bytes=12
                 delete.topic.enable=yes
-                zookeeper.connect=z:2181
+                remote.log.storage.system.enable=true
                 retention.ms=5
                 a=\\u1
                 """)
@@ -143,7 +143,7 @@ struct CommandLineTests {
             ":1: no setting is called num.partitons; did you mean num.partitions?",
             ":2: log.segment.bytes=12 is not allowed: at least 1048576",
             ":3: delete.topic.enable=yes is neither true nor false",
-            ":4: zookeeper.connect is not supported: there is no ZooKeeper here",
+            ":4: remote.log.storage.system.enable is not supported: tiered storage",
             ":5: retention.ms is a setting of topics; the broker's default for it is "
                 + "log.retention.ms",
             ":6: \\u needs four",

@@ -97,7 +97,7 @@ struct TidyTests {
         let modules: Set = [
             "Console", "Coordination", "CoordinatorShards", "Metadata", "Metrics", "Peers",
             "Replication",
-            "Requests", "Server", "Settings",
+            "Requests", "Server", "Settings", "ZooKeeper",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))
         expectNone(

@@ -59,6 +59,11 @@ package final class QuorumPeers: Sendable {
         bound = LoopBound(State(addresses, turn: turn), on: network.loops[0])
     }
 
+    /// Also looks for controllers at these addresses, in place of those of the last call.
+    package func use(listed: [(id: BrokerID, endpoint: Endpoint)]) {
+        state.addresses.listed = listed.map { ($0.id, $0.endpoint) }
+    }
+
     /// The connection to a controller for requests that are not the quorum's.
     package func link(to peer: QuorumPeer) -> PeerLink? { link(to: peer, for: .controller) }
 
@@ -120,7 +125,8 @@ package final class QuorumPeers: Sendable {
     /// One of the controllers that the settings name, or of the voters that the log does.
     private func anyController(_ voters: [QuorumVoter]) -> PeerLink? {
         var known = bootstrap
-        for endpoint in voters.compactMap({ endpoints(of: $0).first }) {
+        let listed = state.addresses.listed.map(\.endpoint)
+        for endpoint in listed + voters.compactMap({ endpoints(of: $0).first }) {
             if !known.contains(endpoint) { known.append(endpoint) }
         }
         if known.isEmpty { return nil }

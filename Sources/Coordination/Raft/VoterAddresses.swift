@@ -17,6 +17,8 @@ package struct VoterAddresses {
 
     /// From `controller.quorum.voters`, with ids, and `controller.quorum.bootstrap.servers`, without.
     private let configured: [(id: BrokerID?, endpoint: Endpoint)]
+    /// Where ZooKeeper has the other nodes.
+    var listed: [(id: BrokerID?, endpoint: Endpoint)] = []
     private var found: [BrokerID: (recorded: Endpoint, actual: Endpoint)] = [:]
     private var searches: Set<Search> = []
 
@@ -34,7 +36,7 @@ package struct VoterAddresses {
     /// Returns the addresses to try, leaving out those that are being tried already. The caller ends
     /// each with `endSearch`.
     mutating func beginSearch(for voter: BrokerID, notAt failed: Endpoint) -> [Endpoint] {
-        configured.filter { id, endpoint in
+        (configured + listed).filter { id, endpoint in
             (id == nil || id == voter) && endpoint != failed
                 && searches.insert(Search(voter: voter, endpoint: endpoint)).inserted
         }.map(\.endpoint)

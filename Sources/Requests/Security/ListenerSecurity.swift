@@ -22,6 +22,8 @@ final class LoginRules: Sendable {
     let lifetimes: [String: Int64]
     /// How long a refusal is held back, so that guessing takes its time.
     let refusalDelay: Int64
+    /// Of SCRAM on the controller listener that `zookeeper.connect` implies.
+    let nodeUser: NodeUser?
     /// Of OAUTHBEARER.
     let issuer: TokenIssuer?
     /// A password alone is not enough there.
@@ -44,6 +46,9 @@ final class LoginRules: Sendable {
             let text = values.text("connections.max.reauth.ms", of: listener, for: mechanism)
             lifetimes[mechanism] = Int64(text ?? "").flatMap { $0 > 0 ? $0 : nil }
         }
+        nodeUser =
+            listener == ZooKeeperConfiguration.listenerName
+            ? NodeUser(at: listener, values, world.random) : nil
         refusalDelay = values.int64("connection.failed.authentication.delay.ms")
         issuer =
             mechanisms.contains("OAUTHBEARER")

@@ -35,6 +35,8 @@ enum Login: Sendable {
                         ScramCredential($0)
                     }
                 })
+        } else if let scram = ScramMechanism(name: mechanism), let node = rules.nodeUser {
+            self = .scram(node.server(scram, rules.world.random))
         } else if mechanism == "OAUTHBEARER", let issuer = rules.issuer {
             self = .bearer(BearerServer(issuer.rules), issuer)
         } else {
@@ -108,6 +110,12 @@ extension BrokerConfiguration {
             let password = layers.value("sasl.scram.initial.password")
         {
             users.append(InitialUser(name: name, password: password))
+        }
+        // With Kafka, the brokers' own user was created in ZooKeeper before they started.
+        if zooKeeper != nil, let node = NodeUser.login(at: interBrokerListenerName, layers.values),
+            !users.contains(where: { $0.name == node.name })
+        {
+            users.append(InitialUser(name: node.name, password: node.password))
         }
         return users.flatMap { credentials(of: $0.name, $0.password, random) }
     }

@@ -39,6 +39,8 @@ package final class Broker: Sendable {
     private let housekeeping: Housekeeping
     private let compaction: Compaction
     private let metrics: MetricsService?
+    /// Set at the end of the start, for `stop`.
+    private let zooKeeper = Guarded<ZooKeeperNode?>(nil)
     /// One for all loops, or one for each.
     let routers: [RequestRouter]
 
@@ -66,17 +68,28 @@ package final class Broker: Sendable {
         let security = try NodeSecurity.load(configuration, world, network, memory: memory)
         let metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
+        let zooKeeper = try ZooKeeperNode.open(
+            configuration, world, network, security, interruption)
+        let configuration = zooKeeper?.configuration ?? configuration
+        var isStarted = false
+        defer { if !isStarted { zooKeeper?.stop() } }
         let (storage, clusterID) = try Storage.open(
-            configuration, world, network, security, interruption, memory: memory)
+            configuration, world, network, security, interruption, memory: memory,
+            zooKeeper: zooKeeper)
         do throws(StartError) {
+            try zooKeeper?.enter(clusterID, storage)
             let member = try MetadataMember(
                 configuration, storage, clusterID: clusterID, network: network, security: security,
                 failed: failed)
+            zooKeeper?.watch(member)
             do throws(StartError) {
                 let broker = try Broker(
                     configuration, clusterID, storage, member, metrics, network, connectionLimits,
                     memory, interruption, failed)
                 configuration.warnOfMissingInitialUser(in: broker.image, world)
+                zooKeeper?.serve(at: broker.listeners.map(\.port))
+                broker.zooKeeper.withLock { $0 = zooKeeper }
+                isStarted = true
                 return broker
             } catch {
                 member.stop()
@@ -211,6 +224,7 @@ package final class Broker: Sendable {
     /// Returns false when the next start will have to recover.
     package func stop() -> Bool {
         if let heartbeats, let watches { handOver(heartbeats, watches) }
+        zooKeeper.withLock { $0.take() }?.stop()
         metrics?.stop()
         housekeeping.stop()
         compaction.stop()

@@ -22,6 +22,10 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
             "\(path) says that LogStore.detach has taken this directory out of its cluster, which it "
                 + "must not rejoin. To hand it to a new single broker, remove this file and "
                 + "__cluster_metadata-0"
+        case .unknownVersion(let path, "0"):
+            "\(path) belongs to a Kafka broker that uses ZooKeeper, whose data Apus cannot take over, and "
+                + "nothing was changed there. To keep the data, migrate that cluster to KRaft with Kafka "
+                + "3.9, then follow docs/operating/migration.md. For a new cluster, use empty log directories"
         case .unknownVersion(let path, let version):
             "\(path) is of version \(version), 1 expected: a later release wrote it"
         case .otherNode(let path, let found, let expected):

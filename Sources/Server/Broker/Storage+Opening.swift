@@ -19,13 +19,13 @@ extension Storage {
     static func open(
         _ configuration: BrokerConfiguration, _ world: World, _ network: any Network,
         _ security: NodeSecurity, _ interruption: StartInterruption = StartInterruption(),
-        memory: MemoryShares? = nil
+        memory: MemoryShares? = nil, zooKeeper: ZooKeeperNode? = nil
     ) throws(StartError) -> (Storage, clusterID: String) {
         var opening = StorageOpening(configuration: configuration, world: world)
         opening.producerBytes = memory?.producers ?? .max
         let search = ClusterSearch(
             configuration: configuration, world: world, network: network, security: security,
-            interruption: interruption)
+            interruption: interruption, zooKeeper: zooKeeper)
         do {
             return try opening.run(search)
         } catch {

@@ -66,6 +66,10 @@ struct FormatOptions {
     }
 
     private func voters(_ configuration: BrokerConfiguration) -> Parsed<NodeFormat.Voters> {
+        if configuration.zooKeeper != nil {
+            return .problem(
+                "--format: with zookeeper.connect, brokers format their log directories themselves")
+        }
         let isController = configuration.roles.contains(.controller)
         let hasNamed = !configuration.quorum.namedVoters.isEmpty
         guard let choice = choices.first else {

@@ -14,6 +14,9 @@ extension BrokerConfiguration {
         var settings = QuorumSettings(
             replica: replica, endpoints: endpoints, isController: quorum.isController)
         settings.joinsByItself = quorum.joinsByItself
+        if zooKeeper != nil, !isSet("controller.quorum.auto.join.enable") {
+            (settings.joinsByItself, settings.joinLimit) = (true, ZooKeeperConfiguration.voterLimit)
+        }
         settings.sendsKeepAlives = sendsKeepAlives
         settings.electionTimeout = values.int64("controller.quorum.election.timeout.ms")
         settings.fetchTimeout = values.int64("controller.quorum.fetch.timeout.ms")

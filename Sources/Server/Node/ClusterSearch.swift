@@ -20,6 +20,8 @@ struct ClusterSearch {
     let network: any Network
     let security: NodeSecurity
     let interruption: StartInterruption
+    /// Takes the place of the other controllers in the settings.
+    var zooKeeper: ZooKeeperNode?
 
     private var home: String { configuration.metadataLogDirectory }
     private var isController: Bool { configuration.roles.contains(.controller) }
@@ -170,6 +172,7 @@ extension ClusterSearch {
 
     /// Takes the controller's addresses until it is decided. Then nobody is answered any more.
     private func decision(of replica: QuorumReplica) throws -> FoundingMachine.Decision {
+        if let zooKeeper { return try zooKeeper.decision(of: replica) }
         let own = try network.companion("founding")
         defer { own.shutdown(drainMilliseconds: 0) }
         let bound = try own.bind(to: configuration.controllerListeners, configuration, security)

@@ -28,7 +28,8 @@ package struct QuorumRecovery: Sendable {
                     + "run --recover-quorum as that user")
         }
         do {
-            return try report(world)
+            let named = try configuration.withStoredID(world.files)
+            return try QuorumRecovery(configuration: named, executes: executes).report(world)
         } catch let error as MetadataLogError {
             throw StartError(error)
         }

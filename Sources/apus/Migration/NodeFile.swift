@@ -24,6 +24,14 @@ struct NodeFile {
                     .file, located($0), "Apus starts with this warning. Check that it is harmless.")
             }
             checkKeyStores(of: configuration, path, shell.files)
+            if configuration.zooKeeper != nil {
+                let origin = properties.last { $0.key == "zookeeper.connect" }?.origin ?? path
+                findings.append(
+                    .blocker(
+                        .file,
+                        "\(origin): zookeeper.connect is set, and Apus cannot take over a cluster that uses ZooKeeper",
+                        "Migrate the cluster to KRaft with Kafka 3.9 first."))
+            }
         } catch {
             problems += logins.problems + error.lines
         }

@@ -68,6 +68,10 @@ extension QuorumMachine {
         if let error = refusalOfChange(to: request.voter) { return answer(ticket, error) }
         guard canReach(request.endpoints) else { return answer(ticket, .invalidRequest) }
         guard voters[request.voter.id] == nil else { return answer(ticket, .duplicateVoter) }
+        // Only a controller that joins by itself does not wait. Another may just have taken the last seat.
+        guard request.waitsForCommit || voters.count < settings.joinLimit else {
+            return answer(ticket, .invalidRequest)
+        }
         guard links.isReady(request.voter.id) else { return answer(ticket, .requestTimedOut) }
         beginChange(ticket, .checking(request), at: now)
         let peer = QuorumPeer(id: request.voter.id, endpoints: request.endpoints)
@@ -190,6 +194,7 @@ extension QuorumMachine {
             current.download == nil, log.voters.kraftVersion >= 1, now >= current.joinTime
         else { return nil }
         if let former = voters[settings.replica.id] { return .removeVoter(former.replica) }
+        guard voters.count < settings.joinLimit else { return nil }
         // The new voter's next Fetch may be needed to commit that, and comes only after the answer.
         return .addVoter(
             .init(

@@ -12,6 +12,8 @@ package struct QuorumSettings: Sendable {
     package var kraftVersions: ClosedRange<Int16> = 0...1
     /// `controller.quorum.auto.join.enable`: a controller without a vote asks for one by itself.
     package var joinsByItself = false
+    /// Controllers join by themselves only while there are fewer voters. An operator may add more.
+    package var joinLimit = Int.max
     /// See `KeepAlive`.
     package var sendsKeepAlives = false
 
