@@ -24,6 +24,7 @@ MODULES = (
     "swift_client",
     "frozen",
     "three_brokers",
+    "zookeeper_era",
     "reassignment",
     "balancing",
     "runbook",
