@@ -233,6 +233,7 @@ extension GroupSettings {
         offsetExpiryInterval = values.int64("offsets.retention.check.interval.ms")
         consumer = ConsumerGroupSettings(values)
         share = ShareGroupSettings(values)
+        streams = StreamsGroupSettings(values)
     }
 }
 

@@ -186,9 +186,9 @@ extension CoordinatorTopic {
 extension ConfigurationLoader {
     /// Warns of defaults outside their bounds, and of a session shorter than a heartbeat. See
     /// `toleratesBadValue` for why these are not errors.
-    mutating func checkShareGroups() {
-        guard setNames.contains(where: { $0.hasPrefix("group.share.") }) else { return }
-        for setting in GroupConfiguration.boundedShareSettings {
+    mutating func checkGroupDefaults(of kind: String) {
+        guard setNames.contains(where: { $0.hasPrefix("group.\(kind).") }) else { return }
+        for setting in GroupConfiguration.boundedSettings where setting.hasPrefix(kind) {
             let name = "group.\(setting)"
             if let problem = GroupConfiguration.problem(
                 with: values.int64(name), of: setting, bounds: values)
@@ -197,7 +197,7 @@ extension ConfigurationLoader {
             }
         }
         let (session, heartbeat) = (
-            "group.share.session.timeout.ms", "group.share.heartbeat.interval.ms"
+            "group.\(kind).session.timeout.ms", "group.\(kind).heartbeat.interval.ms"
         )
         if let problem = GroupConfiguration.problem(with: heartbeat, in: session, values) {
             warn(heartbeat, problem)

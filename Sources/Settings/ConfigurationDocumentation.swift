@@ -16,7 +16,7 @@ package enum ConfigurationDocumentation {
                 + "Settings that Kafka does not have are marked \"Apus only\".",
             "`brokerd` reads settings from a Kafka properties file and from `--override "
                 + "key=value`, which takes precedence. Unknown names and invalid values prevent "
-                + "startup, and are all reported at once. Only for `group.share.*`, "
+                + "startup, and are all reported at once. Only for `group.share.*`, `group.streams.*`, "
                 + "`share.coordinator.*` and `replica.alter.log.dirs.io.max.bytes.per.second` "
                 + "is an invalid value a warning, and the default is used.",
             "",
@@ -37,7 +37,7 @@ package enum ConfigurationDocumentation {
         lines += table(ConfigurationKey.topicKeys)
         lines += [
             "", "## Group settings", "",
-            "Settings of one group of the consumer protocol (KIP-848), or of one share group, set by group id "
+            "Settings of one group of the consumer protocol (KIP-848), or of one share or streams group, set by group id "
                 + "even if the group does not exist. A group that does not override a setting "
                 + "inherits the listed broker setting.",
             "",

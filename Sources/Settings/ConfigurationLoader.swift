@@ -109,7 +109,8 @@ package struct ConfigurationLoader {
         if let model { addImpliedListener(like: model, to: &addresses) }
         checkTimes()
         checkConsumerGroups()
-        checkShareGroups()
+        checkGroupDefaults(of: "share")
+        checkGroupDefaults(of: "streams")
         return addresses
     }
 

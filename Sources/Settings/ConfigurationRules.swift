@@ -75,9 +75,6 @@ package enum ConfigurationRules {
     /// One setting of a single group.
     package static func validateGroup(_ name: String, _ value: String) -> String? {
         guard let key = ConfigurationKey.group(name) else {
-            if name.hasPrefix("streams.") {
-                return "\(name) is a setting of streams groups, which are not supported"
-            }
             let names = ConfigurationKey.ownGroupKeys.map(\.name)
             return "\(name) is not a group setting" + didYouMean(name, among: names)
         }
@@ -96,13 +93,14 @@ package enum ConfigurationRules {
             }
         }
         typealias Share = ShareGroupSettings.OwnSetting
-        // A broker may start with share defaults that are out of bounds, so only own values count.
+        typealias Streams = StreamsGroupSettings.OwnSetting
+        // A broker may start with defaults of these kinds out of bounds, so only own values count.
         let bounded =
             [
                 GroupConfiguration.session, GroupConfiguration.heartbeat,
                 GroupConfiguration.assignment,
             ]
-            + GroupConfiguration.boundedShareSettings.filter { own[$0] != nil }
+            + GroupConfiguration.boundedSettings.filter { own[$0] != nil }
         for name in bounded {
             let problem = GroupConfiguration.problem(
                 with: values.int64(name), of: name, bounds: bounds)
@@ -111,6 +109,7 @@ package enum ConfigurationRules {
         for (heartbeat, session) in [
             (GroupConfiguration.heartbeat, GroupConfiguration.session),
             (Share.heartbeatInterval.rawValue, Share.sessionTimeout.rawValue),
+            (Streams.heartbeatInterval.rawValue, Streams.sessionTimeout.rawValue),
         ] where own[heartbeat] != nil || own[session] != nil {
             if let problem = GroupConfiguration.problem(with: heartbeat, in: session, values) {
                 return problem

@@ -1,17 +1,24 @@
 internal import ApusMetadata
 
 /// The settings of a single group: its own, else the broker's. The coordinators work with them as
-/// `ConsumerGroupSettings` and `ShareGroupSettings`.
+/// `ConsumerGroupSettings`, `ShareGroupSettings` and `StreamsGroupSettings`.
 package enum GroupConfiguration {
     package static let session = ConsumerGroupSettings.OwnSetting.sessionTimeout.rawValue
     package static let heartbeat = ConsumerGroupSettings.OwnSetting.heartbeatInterval.rawValue
     package static let assignment = ConsumerGroupSettings.OwnSetting.assignmentInterval.rawValue
 
-    /// The settings of a share group for which the broker has a default and bounds.
-    static let boundedShareSettings = [
-        ShareGroupSettings.OwnSetting.sessionTimeout, .heartbeatInterval, .assignmentInterval,
-        .lockDuration, .deliveryLimit, .maximumLocks,
-    ].map(\.rawValue)
+    static let maximumStandbys = "group.streams.max.standby.replicas"
+
+    /// The settings of share groups and streams groups for which the broker has a default and bounds.
+    static let boundedSettings =
+        [
+            ShareGroupSettings.OwnSetting.sessionTimeout, .heartbeatInterval, .assignmentInterval,
+            .lockDuration, .deliveryLimit, .maximumLocks,
+        ].map(\.rawValue)
+        + [
+            StreamsGroupSettings.OwnSetting.sessionTimeout, .heartbeatInterval, .assignmentInterval,
+            .standbys,
+        ].map(\.rawValue)
 
     /// Checks the setting `KIND.NAME` against the broker's `group.KIND.min.NAME` and
     /// `group.KIND.max.NAME`.
@@ -19,8 +26,11 @@ package enum GroupConfiguration {
     {
         let kind = name.prefix { $0 != "." }
         let rest = name.dropFirst(kind.count)
-        let (least, most) = ("group.\(kind).min\(rest)", "group.\(kind).max\(rest)")
-        if value < bounds.int64(least) {
+        // Kafka gives the standbys no minimum, and their maximum a name out of line.
+        let isStandbys = name == StreamsGroupSettings.OwnSetting.standbys.rawValue
+        let least = "group.\(kind).min\(rest)"
+        let most = isStandbys ? maximumStandbys : "group.\(kind).max\(rest)"
+        if !isStandbys, value < bounds.int64(least) {
             return "\(name)=\(value) is less than \(least)=\(bounds.int64(least))"
         }
         if value > bounds.int64(most) {
@@ -41,7 +51,7 @@ package enum GroupConfiguration {
 
 extension ConfigurationKey {
     /// Every setting of a single group, sorted by name.
-    package static let ownGroupKeys = ownConsumerKeys + ownShareKeys
+    package static let ownGroupKeys = ownConsumerKeys + ownShareKeys + ownStreamsKeys
 
     private static let ownConsumerKeys: [ConfigurationKey] = [
         inheriting(

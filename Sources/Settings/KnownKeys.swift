@@ -66,7 +66,6 @@ package enum KnownKeys {
 
     private static let changeable: Set<String> = [
         "follower.fetch.last.tiered.offset.enable", "group.coordinator.cached.buffer.max.bytes",
-        "group.streams.assignment.interval.ms",
         "log.local.retention.bytes", "log.local.retention.ms",
         "num.io.threads", "num.replica.fetchers", "metric.reporters", "principal.builder.class",
         "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
@@ -179,6 +178,7 @@ extension ConfigurationKey {
     /// settings, and a file that they started with must still start.
     var toleratesBadValue: Bool {
         name.hasPrefix("group.share.") || name.hasPrefix("share.coordinator.")
+            || name.hasPrefix("group.streams.")
             || name == "replica.alter.log.dirs.io.max.bytes.per.second"
     }
 }

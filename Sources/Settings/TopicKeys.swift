@@ -16,6 +16,7 @@ extension ConfigurationKey {
         ("Offsets of groups", offsetsKeys),
         ("Share groups", shareGroupKeys),
         ("Share coordinator", shareCoordinatorKeys),
+        ("Streams groups", streamsGroupKeys),
         ("Transactions", transactionKeys),
         ("Segments and sizes", logSegmentKeys),
         ("Retention", logRetentionKeys),

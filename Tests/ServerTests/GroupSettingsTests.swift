@@ -83,7 +83,8 @@ struct GroupSettingsTests {
             ("consumer.heartbeat.interval", "6000", "did you mean consumer.heartbeat.interval.ms"),
             ("consumer.assignment.interval.ms", "15001", "max.assignment.interval.ms"),
             ("share.session.timeout.ms", "44999", "group.share.min.session.timeout.ms"),
-            ("streams.num.standby.replicas", "1", "streams groups"),
+            ("streams.num.standby.replicas", "3", "group.streams.max.standby.replicas"),
+            ("streams.session.timeout.ms", "44999", "group.streams.min.session.timeout.ms"),
             ("retention.ms", "1", "is not a group setting"),
         ])
     func refusals(name: String, value: String, reason: String) throws {

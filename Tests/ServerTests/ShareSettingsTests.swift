@@ -17,6 +17,7 @@ import Testing
     func defaults() throws {
         let broker = try BrokerConfiguration()
         #expect(broker.groups.share == ShareGroupSettings())
+        #expect(broker.groups.streams == StreamsGroupSettings())
         #expect(broker.shareCoordinator == ShareCoordinatorSettings())
         let names = ConfigurationKey.ownGroupKeys.map(\.name)
         #expect(names == names.sorted())

@@ -15,6 +15,7 @@ package struct GroupSettings: Equatable, Sendable {
     /// Of the groups of the new protocol.
     package var consumer = ConsumerGroupSettings()
     package var share = ShareGroupSettings()
+    package var streams = StreamsGroupSettings()
     #if APUS_SABOTAGE
     /// For a test of the simulator: each step copies a list of all groups.
     package var copiesAllGroups = false
