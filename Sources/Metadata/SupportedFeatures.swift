@@ -10,6 +10,7 @@ package enum SupportedFeatures {
         FeatureRange(name: "kraft.version", minimum: 0, maximum: 1),
         MetadataVersion.supportedFeature,
         shares,
+        streams,
         transactions,
     ]
 
@@ -26,9 +27,8 @@ package enum SupportedFeatures {
     private static let transactions = FeatureRange(
         name: "transaction.version", minimum: 0, maximum: 2)
 
-    /// Kafka enables streams groups by default, and Apus does not serve them. A cluster keeps this
-    /// feature's level, but a broker may lack the feature once no running broker has it.
-    package static let streamsName = "streams.version"
+    /// Streams groups (KIP-1071).
+    package static let streams = FeatureRange(name: "streams.version", minimum: 0, maximum: 1)
 
     /// The levels that a new cluster starts at, beside its metadata version. `share.version` is 1
     /// because Kafka 4.2 and 4.3 cannot join a cluster at 2.
@@ -36,6 +36,7 @@ package enum SupportedFeatures {
         FeatureLevel(name: eligibleLeaders.name, level: eligibleLeaders.maximum),
         FeatureLevel(name: groups.name, level: groups.maximum),
         FeatureLevel(name: shares.name, level: 1),
+        FeatureLevel(name: streams.name, level: streams.maximum),
         FeatureLevel(name: transactions.name, level: transactions.maximum),
     ]
 
@@ -45,6 +46,7 @@ package enum SupportedFeatures {
             switch feature.name {
             case groups.name: version >= .withGroups
             case shares.name: version >= withShareGroups
+            case streams.name: version >= withStreamsGroups
             default: version >= .withOtherFeatures
             }
         }
@@ -52,6 +54,8 @@ package enum SupportedFeatures {
 
     /// 4.2-IV0: Kafka enables share groups in new clusters.
     private static let withShareGroups = MetadataVersion(rawValue: 28)
+    /// 4.2-IV1: and streams groups.
+    private static let withStreamsGroups = MetadataVersion(rawValue: 29)
 
     /// Whether groups may use the new consumer protocol.
     package static func hasConsumerGroups(_ image: MetadataImage) -> Bool {
@@ -61,6 +65,11 @@ package enum SupportedFeatures {
     /// Whether share groups are enabled.
     package static func hasShareGroups(_ image: MetadataImage) -> Bool {
         image.features[shares.name] ?? 0 > 0
+    }
+
+    /// Whether streams groups are enabled.
+    package static func hasStreamsGroups(_ image: MetadataImage) -> Bool {
+        image.features[streams.name] ?? 0 > 0
     }
 
     /// Whether this release can work at the level.

@@ -32,15 +32,14 @@ internal import Testing
         }
     }
 
-    @Test("of the default features of Kafka 4.3 only streams.version is in the way")
+    @Test("neither the default features of Kafka 4.3 nor its kinds of groups are in the way")
     func defaultFeatures() {
-        let findings = survey([
+        var survey = survey([
             "metadata.version": 30, "share.version": 1, "streams.version": 1, "group.version": 1,
             "transaction.version": 2, "eligible.leader.replicas.version": 1, "kraft.version": 1,
-        ]).findingsForApus(withFilesOf: [])
-        #expect(findings.map(\.severity) == [.blocker])
-        #expect(
-            findings.first?.action == "Lower it with 'apus feature downgrade streams.version=0'.")
+        ])
+        survey.groups = ["classic", "consumer", "share", "streams"].map { .init(id: $0, type: $0) }
+        #expect(lines(survey) == [])
     }
 
     @Test("each subscription to client metrics gets a note")
@@ -63,18 +62,12 @@ internal import Testing
         }
     }
 
-    @Test("a streams group is a blocker while it has members")
-    func streamsGroups() {
-        var survey = survey()
-        survey.groups = [
-            .init(id: "a", type: "streams"), .init(id: "b", type: "streams", isEmpty: true),
-            .init(id: "c", type: "share"), .init(id: "d", type: "streams"),
-        ]
+    @Test("a level that only a later Kafka has is a blocker")
+    func laterLevel() {
+        let findings = survey(["metadata.version": 30, "streams.version": 2])
+            .findingsForApus(withFilesOf: [])
         #expect(
-            lines(survey) == [
-                "blocker: groups a, d: Apus does not serve streams groups",
-                "note: group b: an empty streams group keeps its name, and Apus does not serve it",
-            ])
+            findings.map(\.action) == ["Lower it with 'apus feature downgrade streams.version=1'."])
     }
 
     @Test("settings of brokers are checked, except those of a file that was read")

@@ -6,8 +6,9 @@ import Testing
 @testable import ApusMetadata
 
 @Suite("Nodes that lack one of the cluster's features") struct NodeFeatureTests {
-    private let streams = FeatureRange(name: "streams.version", minimum: 0, maximum: 1)
+    private let streams = SupportedFeatures.streams
     private let older = SupportedFeatures.all.filter { $0.name != "share.version" }
+    private let withoutStreams = SupportedFeatures.all.filter { $0.name != "streams.version" }
 
     private func cluster(with feature: String, at level: Int16 = 1) throws -> Scenario {
         try Scenario(
@@ -36,12 +37,21 @@ import Testing
         return ErrorCode(rawValue: response.errorCode)
     }
 
-    @Test("share groups start on from Kafka 4.2, and by default")
-    func initialLevels() {
+    /// Creates a coordinator's topic.
+    private func use(_ topic: String, in used: inout Scenario) {
+        var request = CreateTopicsRequest()
+        request.topics = [Scenario.topic(topic)]
+        used.commit(used.machine.createTopics(request, used.context))
+    }
+
+    @Test(
+        "share groups and streams groups start on from Kafka 4.2, and by default",
+        arguments: ["share.version", "streams.version"])
+    func initialLevels(feature: String) {
         func level(_ release: String?) -> Int16? {
             var features = InitialFeatures()
             if let release { #expect(features.set(release: release) == nil) }
-            return features.others.first { $0.name == "share.version" }?.level
+            return features.others.first { $0.name == feature }?.level
         }
         #expect([nil, "4.1", "4.2", "4.3"].map(level) == [1, nil, 1, 1])
     }
@@ -71,33 +81,37 @@ import Testing
     func usedShareGroups() throws {
         var used = try cluster(with: "share.version")
         try join(0, with: SupportedFeatures.all, in: &used)
-        var request = CreateTopicsRequest()
-        request.topics = [Scenario.topic(CoordinatorTopic.shareStates)]
-        used.commit(used.machine.createTopics(request, used.context))
+        use(CoordinatorTopic.shareStates, in: &used)
         #expect(try join(1, with: older, in: &used) == .unsupportedVersion)
         #expect(SupportedFeatures.hasShareGroups(used.image))
         var raised = try cluster(with: "share.version", at: 2)
         #expect(try join(1, with: older, in: &raised) == .unsupportedVersion)
     }
 
-    @Test("a broker may lack streams.version only if no other running broker has it")
-    func streamsGroups() throws {
+    @Test("an older broker turns streams groups off until any group exists")
+    func unusedStreamsGroups() throws {
         var cluster = try cluster(with: streams.name)
-        let (apus, kafka) = (SupportedFeatures.all, SupportedFeatures.all + [streams])
-        try join(0, with: kafka, in: &cluster)
-        #expect(try join(0, with: apus, in: &cluster) == .noError)
-        try join(1, with: kafka, in: &cluster)
-        #expect(try join(2, with: apus, in: &cluster) == .unsupportedVersion)
-        #expect(try join(2, with: apus, hasHeardOthers: false, in: &cluster) == .noError)
+        try join(0, with: SupportedFeatures.all, in: &cluster)
+        #expect(try join(1, with: withoutStreams, in: &cluster) == .noError)
+        #expect(!SupportedFeatures.hasStreamsGroups(cluster.image))
     }
 
-    @Test("streams.version can be lowered, and not raised again")
+    @Test("after that a broker may lack streams.version only if no other running broker has it")
+    func usedStreamsGroups() throws {
+        var cluster = try cluster(with: streams.name)
+        try join(0, with: SupportedFeatures.all, in: &cluster)
+        use(CoordinatorTopic.offsets, in: &cluster)
+        #expect(try join(0, with: withoutStreams, in: &cluster) == .noError)
+        try join(1, with: SupportedFeatures.all, in: &cluster)
+        #expect(try join(2, with: withoutStreams, in: &cluster) == .unsupportedVersion)
+        #expect(try join(2, with: withoutStreams, hasHeardOthers: false, in: &cluster) == .noError)
+        #expect(SupportedFeatures.hasStreamsGroups(cluster.image))
+    }
+
+    @Test("streams.version can be lowered and raised")
     func lowering() throws {
         var cluster = try cluster(with: streams.name)
         try join(0, with: SupportedFeatures.all, in: &cluster)
-        let refusal = SupportedFeatures.unsupported(in: cluster.image).map(
-            SupportedFeatures.refusal)
-        #expect(refusal?.hasSuffix("'apus feature downgrade streams.version=0'") == true)
         func update(to level: Int16, _ change: FeatureChange) -> ErrorCode? {
             var request = UpdateFeaturesRequest()
             request.featureUpdates = [
@@ -111,7 +125,6 @@ import Testing
         }
         #expect(update(to: 2, .upgrade) == .invalidUpdateVersion)
         #expect(update(to: 0, .safeDowngrade) == .noError)
-        #expect(SupportedFeatures.unsupported(in: cluster.image) == nil)
-        #expect(update(to: 1, .upgrade) == .invalidUpdateVersion)
+        #expect(update(to: 1, .upgrade) == .noError)
     }
 }

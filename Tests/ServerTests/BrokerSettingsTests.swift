@@ -130,7 +130,7 @@ struct BrokerSettingsTests {
         #expect(
             finalized == [
                 "eligible.leader.replicas.version 1", "group.version 1", "metadata.version 25",
-                "share.version 1", "transaction.version 2",
+                "share.version 1", "streams.version 1", "transaction.version 2",
             ])
         let supported = answer.supportedFeatures.map {
             "\($0.name) \($0.minVersion)-\($0.maxVersion)"
@@ -138,7 +138,8 @@ struct BrokerSettingsTests {
         #expect(
             supported.sorted() == [
                 "eligible.leader.replicas.version 0-1", "group.version 0-1", "kraft.version 0-1",
-                "metadata.version 7-30", "share.version 0-2", "transaction.version 0-2",
+                "metadata.version 7-30", "share.version 0-2", "streams.version 0-1",
+                "transaction.version 0-2",
             ])
         // Kafka's clients before 3.9 take a least version of 0 for a mistake.
         let old = try client.call(request, version: 3)

@@ -83,10 +83,10 @@ internal import Testing
     }
 
     @Test(
-        "the records of streams groups and of a retired type are skipped, whatever their values hold"
+        "records of retired types are skipped, whatever their values hold"
     )
     func otherGroups() throws {
-        for type: UInt8 in [9] + Array(17...23) {
+        for type: UInt8 in [9, 18] {
             let key = Bytes([0, type, 0, 1, 0x67])
             #expect(try GroupRecord(key: key, value: Bytes([0, 0, 0xff])) == nil)
         }

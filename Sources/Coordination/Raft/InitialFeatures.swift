@@ -66,8 +66,7 @@ extension InitialFeatures {
             .load(.founding, from: path, clusterID: "")
         others = []
         credentials = snapshot.image.scramCredentials
-        for name in snapshot.image.features.keys
-        where name != SupportedFeatures.streamsName {
+        for name in snapshot.image.features.keys {
             if let problem = set(name, to: snapshot.image.features[name] ?? 0) {
                 throw SnapshotError("\(path): \(problem)")
             }

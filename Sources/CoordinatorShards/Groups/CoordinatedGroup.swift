@@ -5,7 +5,9 @@ package enum CoordinatedGroup: Sendable {
     case classic(ClassicGroup)
     case consumer(ConsumerGroup)
     case share(ShareGroup)
-    case unserved(UnservedGroup)
+    case streams(StreamsGroup)
+    /// Of a kind that a later Kafka has added; see `GroupShard.replayUnknown`.
+    case unserved
 
     /// Works on a classic group in place; nil for another kind.
     ///
@@ -40,6 +42,16 @@ package enum CoordinatedGroup: Sendable {
         return work(&group)
     }
 
+    /// Works on a streams group in place, as above; nil for another kind.
+    @discardableResult mutating func withStreams<Result>(_ work: (inout StreamsGroup) -> Result)
+        -> Result?
+    {
+        guard case .streams(var group) = self else { return nil }
+        self = Self.vacant
+        defer { self = .streams(group) }
+        return work(&group)
+    }
+
     private static let vacant = CoordinatedGroup.classic(ClassicGroup(id: ""))
 }
 
@@ -56,15 +68,33 @@ extension CoordinatedGroup {
         case .classic: "classic"
         case .consumer: "consumer"
         case .share: "share"
-        case .unserved(let group): group.typeName
+        case .streams: "streams"
+        case .unserved: "unknown"
         }
     }
 
-    /// Whether the id is closed to classic members and to those of consumer groups.
+    /// Whether the id is closed to members of consumer groups.
     var excludesConsumers: Bool {
         switch self {
         case .classic, .consumer: false
-        case .share, .unserved: true
+        case .share, .streams, .unserved: true
+        }
+    }
+
+    /// Whether it ends when it has neither members nor offsets. Groups that are not served are left to Kafka.
+    var expires: Bool {
+        switch self {
+        case .classic, .consumer, .streams: true
+        case .share, .unserved: false
+        }
+    }
+
+    /// The group, if its members commit offsets under their own epochs.
+    var withEpochs: (any GroupWithEpochs)? {
+        switch self {
+        case .consumer(let group): group
+        case .streams(let group): group
+        case .classic, .share, .unserved: nil
         }
     }
 
@@ -80,6 +110,7 @@ extension CoordinatedGroup {
         case .classic(let group): group.stateName
         case .consumer(let group): group.image.stateName
         case .share(let group): group.image.stateName
+        case .streams(let group): group.image.stateName
         case .unserved: "Empty"
         }
     }
@@ -88,7 +119,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.protocolType ?? ""
         case .consumer: ClassicGroup.consumerType
-        case .share, .unserved: typeName
+        case .share, .streams, .unserved: typeName
         }
     }
 
@@ -98,6 +129,7 @@ extension CoordinatedGroup {
         case .classic(let group): group.isEmpty
         case .consumer(let group): group.isEmpty
         case .share(let group): group.isEmpty
+        case .streams(let group): group.isEmpty
         case .unserved: true
         }
     }
@@ -107,7 +139,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.isVoid
         case .consumer(let group): group.image.isVoid
-        case .share, .unserved: false
+        case .share, .streams, .unserved: false
         }
     }
 
@@ -117,6 +149,7 @@ extension CoordinatedGroup {
         case .classic(let group): group.logged.map { [.metadata(of: group.id, $0)] } ?? []
         case .consumer(let group): group.image.records
         case .share(let group): group.image.records
+        case .streams(let group): group.image.records
         case .unserved: []
         }
     }
@@ -127,6 +160,7 @@ extension CoordinatedGroup {
         case .classic, .unserved: [.metadata(of: id, nil)]
         case .consumer(let group): group.image.tombstones
         case .share(let group): group.image.tombstones
+        case .streams(let group): group.image.tombstones
         }
     }
 
@@ -134,13 +168,14 @@ extension CoordinatedGroup {
         withClassic { $0.activate(&step) }
         withConsumer { $0.activate(&step) }
         withShare { $0.activate(&step) }
+        withStreams { $0.activate(&step) }
     }
 
     /// From when on the retention of the group's offsets in a topic counts.
     func retentionStart(topic: String) -> RetentionStart {
         switch self {
         case .classic(let group): group.retentionStart(topic: topic)
-        case .consumer(let group): group.isSubscribed(to: topic) ? .never : .commit
+        case .consumer, .streams: isSubscribed(to: topic) ? .never : .commit
         case .share, .unserved: .never
         }
     }
@@ -149,7 +184,7 @@ extension CoordinatedGroup {
     func checkOffsetDeletion() throws(Refusal) {
         switch self {
         case .classic(let group): try group.checkOffsetDeletion()
-        case .consumer, .unserved: break
+        case .consumer, .streams, .unserved: break
         case .share(let group): throw refusal(of: group.id, as: "consumer")
         }
     }
@@ -158,6 +193,7 @@ extension CoordinatedGroup {
         switch self {
         case .classic(let group): group.isSubscribed(to: topic)
         case .consumer(let group): group.isSubscribed(to: topic)
+        case .streams(let group): group.isSubscribed(to: topic)
         case .share, .unserved: false
         }
     }

@@ -19,6 +19,8 @@ package enum GroupAnswer: ShardAnswer {
     case sharePartitions(AssignedPartitions)
     case shareOffsetsAltered(AlterShareGroupOffsetsResponse)
     case shareOffsetsDeleted(DeleteShareGroupOffsetsResponse)
+    indirect case streamsHeartbeat(StreamsHeartbeatAnswer)
+    indirect case streamsDescribed(StreamsGroupDescribeResponse.DescribedGroup)
 }
 
 extension GroupAnswer {
@@ -41,6 +43,8 @@ extension GroupAnswer {
         case .sharePartitions(let partitions): partitions
         case .shareOffsetsAltered(let response): response
         case .shareOffsetsDeleted(let response): response
+        case .streamsHeartbeat(let answer): answer
+        case .streamsDescribed(let group): group
         }
     }
 
@@ -73,6 +77,10 @@ extension GroupAnswer {
             return .shareOffsetsAltered(response.refused(with: code))
         case .shareOffsetsDeleted(let response):
             return .shareOffsetsDeleted(response.refused(with: code))
+        case .streamsHeartbeat(let answer):
+            return .streamsHeartbeat(.init(response: answer.response.refused(with: code)))
+        case .streamsDescribed(let group):
+            return .streamsDescribed(.refusal(code, group: group.groupId))
         }
     }
 }
@@ -133,6 +141,7 @@ extension ExplainedAnswer {
 
 extension ConsumerGroupHeartbeatResponse: ExplainedAnswer {}
 extension ShareGroupHeartbeatResponse: ExplainedAnswer {}
+extension StreamsGroupHeartbeatResponse: ExplainedAnswer {}
 extension AlterShareGroupOffsetsResponse: ExplainedAnswer {}
 extension DeleteShareGroupOffsetsResponse: ExplainedAnswer {}
 
@@ -188,5 +197,6 @@ extension OffsetFetchResponse.OffsetFetchResponseGroup: GroupsAnswer {}
 extension DescribeGroupsResponse.DescribedGroup: DescribedGroup {}
 extension ConsumerGroupDescribeResponse.DescribedGroup: DescribedGroup {}
 extension ShareGroupDescribeResponse.DescribedGroup: DescribedGroup {}
+extension StreamsGroupDescribeResponse.DescribedGroup: DescribedGroup {}
 extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup: DescribedGroup {
 }

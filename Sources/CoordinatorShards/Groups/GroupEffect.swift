@@ -25,11 +25,7 @@ package struct GroupAppend: ShardAppend {
     package let transaction: TransactionalWrite?
     let purpose: Purpose
 
-    package var encodedRecords: [EncodedRecord] {
-        let encoded = GroupRecordCodec.encode(all: records)
-        guard case .unservedDeletion(_, _, let keys) = purpose else { return encoded }
-        return keys.map { EncodedRecord(key: $0, value: nil) } + encoded
-    }
+    package var encodedRecords: [EncodedRecord] { GroupRecordCodec.encode(all: records) }
 
     package enum Purpose: Sendable {
         /// Answers a request.
@@ -42,12 +38,12 @@ package struct GroupAppend: ShardAppend {
         case consumer(ConsumerGroupChange)
         /// Makes a consumer group whose members are all classic a classic group.
         case downgrade(group: String)
-        /// Takes out an empty consumer group, for a classic member to join.
+        /// Takes out an empty consumer group or streams group, for a classic member to join.
         case vacated(JoinGroupRequest, ShardCall)
         /// Changes a share group.
         indirect case share(ShareGroupChange)
-        /// Deletes a group that is not served. Tombstones with these keys precede the records.
-        case unservedDeletion(ShardTicket, group: String, keys: [Bytes])
+        /// Changes a streams group.
+        indirect case streams(StreamsGroupChange)
         /// Nobody waits for it.
         case upkeep
     }
@@ -98,6 +94,10 @@ package struct GroupStep {
 
     func shareSettings(of group: String) -> ShareGroupSettings {
         settings.share.with(configurations[ConfigResource(.group, group)] ?? .empty)
+    }
+
+    func streamsSettings(of group: String) -> StreamsGroupSettings {
+        settings.streams.with(configurations[ConfigResource(.group, group)] ?? .empty)
     }
 
     mutating func order(_ order: ShareStateOrder) { effects.append(.order(order)) }

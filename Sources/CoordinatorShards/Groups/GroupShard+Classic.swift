@@ -11,7 +11,9 @@ extension GroupShard {
             step.answer(call.ticket, .join(.refusal(code, member: request.memberId)))
             return step.effects
         }
-        if !joinConsumerGroup(request, call, &step) { joinClassicGroup(request, call, &step) }
+        if !joinConsumerGroup(request, call, &step), !joinStreamsGroup(request, call, &step) {
+            joinClassicGroup(request, call, &step)
+        }
         return step.effects
     }
 
@@ -37,7 +39,10 @@ extension GroupShard {
         if !settings.sessionTimeouts.contains(request.sessionTimeoutMs) {
             return .invalidSessionTimeout
         }
-        if groups[request.groupId]?.excludesConsumers == true { return .inconsistentGroupProtocol }
+        switch groups[request.groupId] {
+        case .share?, .unserved?: return .inconsistentGroupProtocol
+        default: break
+        }
         let mustExist = !request.memberId.isEmpty
         return mustExist && groups[request.groupId] == nil ? .unknownMemberId : nil
     }

@@ -64,6 +64,9 @@ extension GroupShard {
                 try deleteShareGroup(group, call, &step)
                 return step.effects
             }
+            if case .unserved = group {
+                throw Refusal(.unsupportedVersion, "Only Kafka can delete a group of this kind.")
+            }
             guard group.isEmpty else { throw Refusal(.nonEmptyGroup, "The group has members.") }
             // Each step is one batch, which the log has to take, however long the group's id is.
             let room = UpkeepRecords.batchBytes / UpkeepRecords.size(of: id)
@@ -72,14 +75,9 @@ extension GroupShard {
             deletion.isPartial = partitions.count == limit
             // The group itself last: were the rest lost, it could be deleted again.
             let end = deletion.isPartial ? [] : group.tombstones(id: id)
-            var purpose = GroupAppend.Purpose.answer(call.ticket, .deleted(deletion))
-            if case .unserved(let group) = group {
-                let keys = try group.tombstones(id: id)
-                if !deletion.isPartial {
-                    purpose = .unservedDeletion(call.ticket, group: id, keys: keys)
-                }
-            }
-            step.append(partitions.map { .offset(of: id, $0, nil) } + end, purpose)
+            step.append(
+                partitions.map { .offset(of: id, $0, nil) } + end,
+                .answer(call.ticket, .deleted(deletion)))
         } catch {
             deletion.errorCode = error.code.rawValue
             step.answer(call.ticket, .deleted(deletion))
@@ -99,7 +97,7 @@ package struct GroupDeletion: GroupsAnswer {
 }
 
 extension Refusal {
-    fileprivate static func noGroup(_ id: String) -> Refusal {
+    static func noGroup(_ id: String) -> Refusal {
         Refusal(.groupIdNotFound, "There is no group '\(id)'.")
     }
 }

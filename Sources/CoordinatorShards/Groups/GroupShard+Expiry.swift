@@ -112,9 +112,7 @@ extension GroupShard {
 
     /// Ends a group that has been looked at, if it has neither members nor offsets any more.
     private mutating func endIfOver(_ id: String, _ tombstones: inout UpkeepRecords) {
-        guard expiry.kept == 0, let group = groups[id], group.isEmpty else { return }
-        // Share groups never expire, and groups that are not served are left to Kafka.
-        if group.excludesConsumers { return }
+        guard expiry.kept == 0, let group = groups[id], group.isEmpty, group.expires else { return }
         let own = offsets[id]
         if own == nil && group.isVoid {
             // The log says nothing of it.

@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 package import ApusWireProtocol
 
@@ -31,7 +32,7 @@ extension GroupShard {
     /// too: tools do not reset or delete a group that they cannot describe.
     package mutating func describeGroup(_ id: String, _ call: ShardCall) -> [GroupEffect] {
         var step = begin(at: call.now)
-        if let group = groups[id], case .unserved = group {
+        if let group = groups[id], !isServed(group) {
             var answer = DescribeGroupsResponse.DescribedGroup()
             (answer.groupId, answer.groupState) = (id, group.stateName)
             answer.protocolType = group.protocolType
@@ -50,11 +51,20 @@ extension GroupShard {
         step.answer(call.ticket, .described(group.described()))
         return step.effects
     }
+
+    private func isServed(_ group: CoordinatedGroup) -> Bool {
+        switch group {
+        case .unserved: false
+        case .streams: SupportedFeatures.hasStreamsGroups(cluster) || !group.isEmpty
+        case .classic, .consumer, .share: true
+        }
+    }
 }
 
 extension ListGroupsRequest {
     private static let states: Set<ExactString> = [
         "empty", "preparingrebalance", "completingrebalance", "stable", "assigning", "reconciling",
+        "notready",
     ]
     private static let types: Set<ExactString> = [
         "classic", "consumer", "share", "streams", "unknown",

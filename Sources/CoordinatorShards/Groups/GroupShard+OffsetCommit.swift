@@ -47,19 +47,9 @@ extension GroupShard {
                 generation: generation, isTransactional: isTransactional, &step)
         }
         if isClassic != nil { return }
-        let isConsumer: Void? = try withConsumer(request.groupId) { (group) throws(Refusal) in
-            if !isTransactional {
-                return try group.checkCommit(request, version: call.version)
-            }
-            if generation < 0, request.memberId.isEmpty, request.groupInstanceId == nil { return }
-            do throws(Refusal) {
-                try group.checkCommit(request, version: nil)
-            } catch  where error.code == .staleMemberEpoch {
-                // Transactional producers do not know that error.
-                throw Refusal(.illegalGeneration, error.message)
-            }
+        if let group = groups[request.groupId]?.withEpochs {
+            return try group.checkCommit(request, version: isTransactional ? nil : call.version)
         }
-        if isConsumer != nil { return }
         try checkHasOffsets(request.groupId)
         if generation < 0 { return }
         throw Refusal(

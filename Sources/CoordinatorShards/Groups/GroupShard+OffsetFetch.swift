@@ -17,9 +17,8 @@ extension GroupShard {
         var step = begin(at: call.now)
         do throws(Refusal) {
             try checkHasOffsets(request.groupId)
-            try withConsumer(request.groupId) { (group) throws(Refusal) in
-                try group.checkFetch(member: request.memberId, epoch: request.memberEpoch)
-            }
+            try groups[request.groupId]?.withEpochs?
+                .checkFetch(member: request.memberId, epoch: request.memberEpoch)
         } catch {
             step.answer(call.ticket, .offsetFetch(.refusal(error.code, group: request.groupId)))
             return step.effects

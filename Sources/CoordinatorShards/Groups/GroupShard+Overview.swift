@@ -59,6 +59,7 @@ extension CoordinatedGroup {
         case .classic(let group): group.members.count
         case .consumer(let group): group.image.members.count
         case .share(let group): group.image.members.count
+        case .streams(let group): group.image.members.count
         case .unserved: 0
         }
     }

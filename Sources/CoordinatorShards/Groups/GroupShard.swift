@@ -46,8 +46,8 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
     /// The highest epoch that a deleted share group had, as far as the log still shows it. New share
     /// groups start above it, so that a leader with state of an earlier group of the id is fenced.
     var deletedShareEpoch = GroupEpoch.joining
-    /// Collected while loading.
-    var unserved: [ExactString: UnservedGroup] = [:]
+    /// The keys of records of unknown types, by group. Collected while loading.
+    var unserved: [ExactString: Set<Bytes>] = [:]
     /// The offset after the last record replayed.
     private var logEnd = Offset.zero
     package private(set) var isActive = false
@@ -102,6 +102,13 @@ package struct GroupShard: CoordinatorShard, ~Copyable {
         groups.update(id) { $0.withShare(work) } ?? nil
     }
 
+    /// Works on a streams group in place; nil where the id has none.
+    @discardableResult mutating func withStreams<Result>(
+        _ id: String, _ work: (inout StreamsGroup) -> Result
+    ) -> Result? {
+        groups.update(id) { $0.withStreams(work) } ?? nil
+    }
+
     /// Drops a group of which there is neither a member nor an offset nor a record.
     mutating func forgetIfVoid(_ group: String) {
         if groups[group]?.isVoid == true && offsets[group] == nil { groups[group] = nil }
@@ -129,6 +136,7 @@ extension GroupShard {
         default:
             if let group = record.consumerGroup { replayConsumer(record, of: group) }
             if let group = record.shareGroup { replayShare(record, of: group) }
+            if let group = record.streamsGroup { replayStreams(record, of: group) }
         }
     }
 
@@ -220,9 +228,7 @@ extension GroupShard {
         case .downgrade(let group): downgraded(group, &step)
         case .vacated(let request, let call): joinClassicGroup(request, call, &step)
         case .share(let change): carryOut(change, &step)
-        case .unservedDeletion(let ticket, let group, _):
-            forget(group)
-            step.answer(ticket, .deleted(.refusal(.noError, group: group)))
+        case .streams(let change): carryOut(change, &step)
         case .upkeep: break
         }
         return step.effects
@@ -243,8 +249,10 @@ extension GroupShard {
         case .vacated(let request, let call):
             step.answer(call.ticket, .join(.refusal(code, member: request.memberId)))
         case .share(let change): refuse(change, with: code, &step)
-        case .unservedDeletion(let ticket, let group, _):
-            step.answer(ticket, .deleted(.refusal(code, group: group)))
+        case .streams(let change):
+            if let (ticket, answer) = change.answer {
+                step.answer(ticket, answer.refused(with: code))
+            }
         case .upkeep, .downgrade: step.note(.warn, "cannot append to the offsets topic: \(code)")
         }
         return step.effects
@@ -257,6 +265,7 @@ extension GroupShard {
             withClassic(group.text) { $0.sessionTimerFired(member.text, &step) }
             consumerTimerFired(of: member.text, in: group.text, &step)
             withShare(group.text) { $0.sessionTimerFired(of: member.text, &step) }
+            streamsTimerFired(of: member.text, in: group.text, &step)
         case .rebalance(let group):
             withClassic(group.text) { $0.rebalanceTimerFired(&step) }
         case .shareOperation(let group): shareOperationTimedOut(in: group.text, &step)

@@ -57,6 +57,7 @@ extension CoordinatedGroup {
         case .classic(let group): group.members.metadataBytes
         case .consumer(let group): group.image.topicCount * Self.topicBytes
         case .share(let group): group.image.byteCount
+        case .streams(let group): group.image.byteCount
         case .unserved: 0
         }
     }

@@ -62,7 +62,7 @@ extension ScrapeSource {
     }
 
     private func countFamilies(_ survey: GroupSurvey) -> [MetricFamily] {
-        let types = ["classic", "consumer", "share"].map { ($0, survey.count(type: $0)) }
+        let types = ["classic", "consumer", "share", "streams"].map { ($0, survey.count(type: $0)) }
         let states = ["Empty", "Assigning", "Reconciling", "Stable"].map {
             ($0.lowercased(), survey.count(type: "consumer", state: $0))
         }
@@ -85,6 +85,13 @@ extension ScrapeSource {
                 "Share groups, by state.", by: "state",
                 ["Empty", "Stable"].map {
                     ($0.lowercased(), .count(survey.count(type: "share", state: $0)))
+                }),
+            MetricFamily(
+                "kafka_server_group_coordinator_metrics_streams_group_count", .gauge,
+                "Streams groups, by state.", by: "state",
+                ["Empty", "NotReady", "Assigning", "Reconciling", "Stable"].map { state in
+                    let label = state == "NotReady" ? "not_ready" : state.lowercased()
+                    return (label, .count(survey.count(type: "streams", state: state)))
                 }),
             classic("numgroups", "Groups of the classic protocol.", types[0].1),
             classic("numoffsets", "Offsets committed, of all groups.", survey.rows.count),

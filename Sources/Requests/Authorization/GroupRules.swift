@@ -167,32 +167,12 @@ extension DescribeGroupsRequest: GuardedRequest {
 
 extension ConsumerGroupDescribeRequest: GuardedRequest {
     mutating func restrict(to access: Access) -> Verdict<ConsumerGroupDescribeResponse> {
-        let answers = access.takeRefused(from: &groupIds, .describe) { .group($0) }.map { id in
-            var answer = ConsumerGroupDescribeResponse.DescribedGroup()
-            answer.groupId = id
-            answer.errorCode = ErrorCode.groupAuthorizationFailed.rawValue
-            return answer
-        }
-        let ofGroups = includeAuthorizedOperations
-        return .partly { response in
-            for index in response.groups.indices {
-                let group = response.groups[index]
-                let topics = group.members.flatMap { member in
-                    member.subscribedTopicNames
-                        + (member.assignment.topicPartitions
-                        + member.targetAssignment.topicPartitions).map(\.topicName)
-                }.exactSet
-                if !topics.allSatisfy({ access.allows(.describe, .topic($0.text)) }) {
-                    var hidden = ConsumerGroupDescribeResponse.DescribedGroup()
-                    hidden.groupId = group.groupId
-                    hidden.errorCode = ErrorCode.topicAuthorizationFailed.rawValue
-                    response.groups[index] = hidden
-                } else if ofGroups {
-                    response.groups[index].authorizedOperations = access.allowed(
-                        among: AuthorizedOperations.group, .group(group.groupId))
-                }
+        access.restrictDescription(of: &groupIds, withOperations: includeAuthorizedOperations) {
+            $0.members.flatMap { member in
+                member.subscribedTopicNames
+                    + (member.assignment.topicPartitions + member.targetAssignment.topicPartitions)
+                    .map(\.topicName)
             }
-            response.groups += answers
         }
     }
 }

@@ -20,27 +20,11 @@ extension ShareGroupHeartbeatRequest: GuardedRequest {
 }
 
 extension ShareGroupDescribeRequest: GuardedRequest {
-    /// A group is hidden if it names a topic that the client may not describe.
     mutating func restrict(to access: Access) -> Verdict<ShareGroupDescribeResponse> {
-        let denied: [ShareGroupDescribeResponse.DescribedGroup] =
-            access.takeRefused(from: &groupIds, .describe) { .group($0) }
-            .messages { ($0.groupId, $0.errorCode) = ($1, groupDenied) }
-        let withOperations = includeAuthorizedOperations
-        return .partly { response in
-            for (index, group) in response.groups.enumerated() {
-                let topics = group.members.flatMap {
-                    $0.subscribedTopicNames + $0.assignment.topicPartitions.map(\.topicName)
-                }
-                if !access.mayDescribe(topics: topics) {
-                    response.groups[index] = .with {
-                        ($0.groupId, $0.errorCode) = (group.groupId, topicDenied)
-                    }
-                } else if withOperations {
-                    response.groups[index].authorizedOperations = access.allowed(
-                        among: AuthorizedOperations.group, .group(group.groupId))
-                }
+        access.restrictDescription(of: &groupIds, withOperations: includeAuthorizedOperations) {
+            $0.members.flatMap {
+                $0.subscribedTopicNames + $0.assignment.topicPartitions.map(\.topicName)
             }
-            response.groups += denied
         }
     }
 }
@@ -102,11 +86,5 @@ extension DeleteShareGroupOffsetsRequest: GuardedRequest {
         return access.restrict(
             &topics, to: .read, on: { .topic($0.topicName) }, results: \.responses,
             deny: { ($0.topicName, $0.errorCode) = ($1.topicName, topicDenied) })
-    }
-}
-
-extension Access {
-    fileprivate func mayDescribe(topics: [String]) -> Bool {
-        topics.exactSet.sortedTexts.allSatisfy { allows(.describe, .topic($0)) }
     }
 }

@@ -14,6 +14,7 @@ package struct Coordinators: LeadershipObserver {
     package let shares: ShareCoordinator
     let shareStates: ShareStates
     let topicCreation: TopicCreation
+    let streamsTopics: StreamsTopicCreation
     let latestOffsets: LatestOffsets
     let markerWriter: MarkerWriter
     let verifier: TransactionVerifier
@@ -35,6 +36,7 @@ package struct Coordinators: LeadershipObserver {
         }
         topicCreation = TopicCreation(
             controller: controller, view: view, coordinatorTopics: configuration.coordinatorTopics)
+        streamsTopics = StreamsTopicCreation(topicCreation, world: world)
         let shareMemory = MemoryAllowance(limit: memory?.shareStates ?? .max)
         let upkeep = configuration.shareCoordinator
         shares = ShareCoordinator(

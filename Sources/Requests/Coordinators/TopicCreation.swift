@@ -55,7 +55,8 @@ struct TopicCreation: Sendable {
         return topic
     }
 
-    private func send(
+    /// Sends the request as it is. `done` is as above.
+    func send(
         _ request: CreateTopicsRequest, for client: RequestOrigin.Client?, done: @escaping Done
     ) {
         if request.topics.isEmpty { return done([:]) }

@@ -11,20 +11,8 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
     func handle(
         _ request: ConsumerGroupDescribeRequest, _ call: Call<ConsumerGroupDescribeResponse>
     ) {
-        let call = call.holdingConnection()
-        typealias Described = ConsumerGroupDescribeResponse.DescribedGroup
-        let withOperations = request.includeAuthorizedOperations
-        let asked = request.groupIds.distinct
-        groups.submitEach(asked, for: call) {
-            $0.describeConsumerGroup(asked[$1], $2)
-        } answer: { (described: [Described]) in
-            var response = ConsumerGroupDescribeResponse()
-            response.groups = described.map { group in
-                var group = group
-                if withOperations { group.authorizedOperations = AuthorizedOperations.group }
-                return group
-            }
-            call.answer(response)
-        }
+        groups.describe(
+            request.groupIds, for: call, withOperations: request.includeAuthorizedOperations
+        ) { $0.describeConsumerGroup($1, $2) }
     }
 }

@@ -11,21 +11,10 @@ struct ShareGroupDescribeHandler: RequestHandler {
     let view: CurrentView
 
     func handle(_ request: ShareGroupDescribeRequest, _ call: Call<ShareGroupDescribeResponse>) {
-        let asked = request.groupIds.distinct
-        guard SupportedFeatures.hasShareGroups(view.now.image) else {
-            return call.answer(.with { $0.groups = asked.map { .shareGroupsDisabled($0) } })
-        }
-        let call = call.holdingConnection()
-        let withOperations = request.includeAuthorizedOperations
-        groups.submitEach(asked, for: call) {
-            $0.describeShareGroup(asked[$1], $2)
-        } answer: { (described: [ShareGroupDescribeResponse.DescribedGroup]) in
-            var response = ShareGroupDescribeResponse()
-            response.groups = described
-            for index in described.indices where withOperations {
-                response.groups[index].authorizedOperations = AuthorizedOperations.group
-            }
-            call.answer(response)
-        }
+        let isEnabled = SupportedFeatures.hasShareGroups(view.now.image)
+        groups.describe(
+            request.groupIds, for: call, withOperations: request.includeAuthorizedOperations,
+            unless: isEnabled ? nil : .shareGroupsDisabled
+        ) { $0.describeShareGroup($1, $2) }
     }
 }

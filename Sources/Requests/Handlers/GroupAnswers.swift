@@ -1,4 +1,5 @@
 internal import ApusCoordinatorShards
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -21,6 +22,33 @@ extension GroupCoordinator {
     ) {
         submit(group, for: call, step) { (result: Result<Response, Refusal>) in
             call.answer(result.orElse { .refusal($0.code) })
+        }
+    }
+
+    /// Describes each of the groups once, or refuses them all.
+    ///
+    /// - Precondition: the step answers with a `Response.Group`.
+    func describe<Response: GroupDescriptions>(
+        _ ids: [String], for call: Call<Response>, withOperations: Bool,
+        unless refusal: Refusal? = nil,
+        _ step: @escaping @Sendable (inout GroupShard, String, ShardCall) -> [GroupEffect]
+    ) {
+        let asked = ids.distinct
+        if let refusal {
+            let refused = asked.map {
+                Response.Group.refusal(refusal.code, group: $0, message: refusal.message)
+            }
+            return call.answer(.with { $0.groups = refused })
+        }
+        let call = call.holdingConnection()
+        submitEach(asked, for: call) {
+            step(&$0, asked[$1], $2)
+        } answer: { (described: [Response.Group]) in
+            var response = Response.with { $0.groups = described }
+            for index in described.indices where withOperations {
+                response.groups[index].authorizedOperations = AuthorizedOperations.group
+            }
+            call.answer(response)
         }
     }
 

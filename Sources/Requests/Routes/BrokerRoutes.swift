@@ -161,6 +161,10 @@ package enum BrokerRoutes {
                     latestOffsets: coordinators.latestOffsets, view: view)),
             Route(AlterShareGroupOffsetsHandler(groups: groups, view: view)),
             Route(DeleteShareGroupOffsetsHandler(groups: groups, view: view)),
+            Route(
+                StreamsGroupHeartbeatHandler(
+                    groups: groups, topics: coordinators.streamsTopics, view: view)),
+            Route(StreamsGroupDescribeHandler(groups: groups, view: view)),
         ]
     }
 }

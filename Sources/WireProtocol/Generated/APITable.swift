@@ -81,6 +81,8 @@ extension APIKey {
     package static let writeShareGroupState = APIKey(rawValue: 85)
     package static let deleteShareGroupState = APIKey(rawValue: 86)
     package static let readShareGroupStateSummary = APIKey(rawValue: 87)
+    package static let streamsGroupHeartbeat = APIKey(rawValue: 88)
+    package static let streamsGroupDescribe = APIKey(rawValue: 89)
     package static let describeShareGroupOffsets = APIKey(rawValue: 90)
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
@@ -94,8 +96,6 @@ extension APIKey {
         41: "DescribeDelegationToken",
         71: "GetTelemetrySubscriptions",
         72: "PushTelemetry",
-        88: "StreamsGroupHeartbeat",
-        89: "StreamsGroupDescribe",
     ]
 }
 
@@ -335,6 +335,12 @@ extension APIDescription {
             listeners: [.broker]),
         APIDescription(
             ReadShareGroupStateSummaryRequest.self, name: "ReadShareGroupStateSummary",
+            listeners: [.broker]),
+        APIDescription(
+            StreamsGroupHeartbeatRequest.self, name: "StreamsGroupHeartbeat",
+            listeners: [.broker]),
+        APIDescription(
+            StreamsGroupDescribeRequest.self, name: "StreamsGroupDescribe",
             listeners: [.broker]),
         APIDescription(
             DescribeShareGroupOffsetsRequest.self, name: "DescribeShareGroupOffsets",

@@ -6,8 +6,11 @@ extension PartitionIndex {
     ///
     /// - Parameter count: partitions of the coordinators' topic; at least 1.
     package init(coordinating id: String, of count: Int) {
-        var hash: Int32 = 0
-        for unit in id.utf16 { hash = hash &* 31 &+ Int32(unit) }
+        let hash = id.javaHashCode
         self.init(hash == .min ? 0 : abs(hash) % Int32(count))
     }
+}
+
+extension String {
+    package var javaHashCode: Int32 { utf16.reduce(0) { $0 &* 31 &+ Int32($1) } }
 }

@@ -8,7 +8,7 @@ extension MigrationSurvey {
     ///
     /// - Parameter checked: the nodes whose files were read. Of the others only single settings are checked.
     func findingsForApus(withFilesOf checked: [BrokerID]) -> [MigrationFinding] {
-        featureFindings + streamsFindings + brokerFindings(checked) + topicFindings
+        featureFindings + brokerFindings(checked) + topicFindings
             + clientMetricsFindings + restartFindings
     }
 
@@ -28,7 +28,8 @@ extension MigrationSurvey {
             .note(
                 .feature,
                 "the cluster is at metadata.version \(version) and share.version \(shares)",
-                "Use a release of Kafka that supports both. Share groups need 4.2 or later."))
+                "Use a release of Kafka that supports both. Share groups and streams groups need 4.2 or later."
+            ))
         let deadLetters = MigrationFinding.blocker(
             .group, "Kafka 4.3 has no dead letters, and would drop these records",
             "Remove errors.deadletterqueue.* with 'apus config unset --group'.")
@@ -62,17 +63,6 @@ extension MigrationSurvey {
                     ? "Raise it with 'apus feature upgrade metadata.version=3.3'."
                     : "\(SupportedFeatures.remedy(for: feature)).")
         }
-    }
-
-    private var streamsFindings: [MigrationFinding] {
-        let active = MigrationFinding.blocker(
-            .group, "Apus does not serve streams groups",
-            "Restart these Kafka Streams applications with group.protocol=classic.")
-        let empty = MigrationFinding.note(
-            .group, "an empty streams group keeps its name, and Apus does not serve it",
-            "Start its application once with group.protocol=classic, or delete the group.")
-        return MigrationFinding.merged(
-            groups.filter { $0.type == "streams" }.map { ($0.id, $0.isEmpty ? empty : active) })
     }
 
     // MARK: Settings

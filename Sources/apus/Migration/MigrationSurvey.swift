@@ -29,7 +29,6 @@ struct MigrationSurvey {
         let id: String
         /// As ListGroups names it, in lower case.
         let type: String
-        var isEmpty = false
         /// Asked only of share groups.
         var settings: [Given] = []
     }
@@ -71,9 +70,7 @@ extension MigrationSurvey {
         let listing = await ask(session) { try await $0.listGroups() }
         failures += listing?.failures.map(\.description) ?? []
         for listed in listing?.groups ?? [] {
-            var group = Group(
-                id: listed.id, type: listed.type?.lowercased() ?? "",
-                isEmpty: listed.state == "Empty")
+            var group = Group(id: listed.id, type: listed.type?.lowercased() ?? "")
             if group.type == "share" {
                 group.settings = await settings(of: .group(group.id), session).filter(\.isDynamic)
             }

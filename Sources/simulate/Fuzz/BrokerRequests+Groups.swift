@@ -1,3 +1,4 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -5,7 +6,9 @@ extension BrokerRequests {
     private static let group = "group"
 
     /// Requests of a group's members, of consumers without a group, and of operators.
-    var groups: [any RequestMessage] { membership + offsets + administration + shareGroups }
+    var groups: [any RequestMessage] {
+        membership + offsets + administration + shareGroups + streamsGroups
+    }
 
     private var membership: [any RequestMessage] {
         var protocolEntry = JoinGroupRequest.JoinGroupRequestProtocol()
@@ -88,6 +91,19 @@ extension BrokerRequests {
         var deletion = DeleteGroupsRequest()
         deletion.groupsNames = [Self.group, "alone"]
         return [find, describe, list, deletion]
+    }
+
+    private var streamsGroups: [any RequestMessage] {
+        var part = StreamsGroupHeartbeatRequest.Subtopology()
+        (part.subtopologyId, part.sourceTopics) = ("0", [name])
+        part.copartitionGroups = [.with { $0.sourceTopics = [0] }]
+        var join = StreamsGroupHeartbeatRequest()
+        (join.groupId, join.memberId, join.rebalanceTimeoutMs) = ("application", "member", 1_000)
+        (join.activeTasks, join.standbyTasks, join.warmupTasks) = ([], [], [])
+        var leave = join
+        leave.memberEpoch = -1
+        (join.topology, join.userEndpoint) = (.with { $0.subtopologies = [part] }, .init())
+        return [join, StreamsGroupDescribeRequest.with { $0.groupIds = [join.groupId] }, leave]
     }
 
     private var shareGroups: [any RequestMessage] {

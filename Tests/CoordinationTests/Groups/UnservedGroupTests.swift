@@ -25,13 +25,9 @@ struct UnservedGroupTests {
         return world
     }
 
-    private var streams: [EncodedRecord] {
-        [record(19, member: "m"), record(23), record(17), record(22, member: "m")]
-    }
-
-    @Test("keep their id and their offsets", arguments: ["streams", "unknown"])
-    func kept(type: String) throws {
-        let world = try scenario(type == "streams" ? streams : [record(99)])
+    @Test("keep their id and their offsets")
+    func kept() throws {
+        let (world, type) = (try scenario([record(99)]), "unknown")
         let logged = world.logged
         world.pass(milliseconds: world.groups.settings.offsetRetention + 3_600_000)
         #expect(try world.groups.offset() == 7)
@@ -52,18 +48,24 @@ struct UnservedGroupTests {
 
     @Test("are described as empty, because tools describe a group before they reset or delete it")
     func described() throws {
-        let answer = try scenario(streams).groups.ask(version: 6) { $0.describeGroup("g", $1) }
+        let answer = try scenario([record(99)]).groups.ask(version: 6) { $0.describeGroup("g", $1) }
         let group = try #require(answer.content as? DescribeGroupsResponse.DescribedGroup)
         #expect(group.errorCode == 0)
         #expect(
-            [group.groupId, group.groupState, group.protocolType] == ["g", "Empty", "streams"])
+            [group.groupId, group.groupState, group.protocolType] == ["g", "Empty", "unknown"])
     }
 
     @Test("free their id when every record has a tombstone")
     func tombstones() throws {
-        let gone = streams.map { EncodedRecord(key: $0.key, value: nil) }
-        #expect(try scenario(streams + gone.dropLast()).listed() == ["g streams Empty"])
-        #expect(try scenario(streams + gone).listed() == ["g classic Empty"])
+        let records = [record(98, member: "m"), record(99)]
+        let gone = records.map { EncodedRecord(key: $0.key, value: nil) }
+        #expect(try scenario(records + gone.dropLast()).listed() == ["g unknown Empty"])
+        #expect(try scenario(records + gone).listed() == ["g classic Empty"])
+    }
+
+    @Test("a record of a retired type takes no id")
+    func retired() throws {
+        #expect(try scenario([record(18)]).listed() == ["g classic Empty"])
     }
 
     @Test("an unknown record does not hide a group that is served")
@@ -74,17 +76,10 @@ struct UnservedGroupTests {
         #expect(try world.listed() == ["g share Stable"])
     }
 
-    @Test("a streams group is deleted in Kafka's order, and one of an unknown kind not at all")
+    @Test("cannot be deleted")
     func deletion() throws {
         let unknown = try scenario([record(99)])
         #expect(unknown.errors(of: unknown.deleteGroup()) == [.unsupportedVersion])
         #expect(try unknown.groups.offset() == 7)
-
-        let world = try scenario(streams)
-        let logged = world.logged
-        #expect(world.errors(of: world.deleteGroup()) == [.noError])
-        #expect(world.recordTypes(from: logged) == [-22, -21, -20, -19, -17, -23, -1, -2])
-        #expect(world.compactedLog(upTo: world.logged, dropsTombstones: true).isEmpty)
-        #expect(try world.listed() == [])
     }
 }

@@ -6,6 +6,16 @@ import Testing
 
 @testable import ApusCoordination
 
+extension Bytes {
+    init(hex: String) throws {
+        let digits = try hex.map { try #require($0.hexDigitValue) }
+        self.init(
+            Swift.stride(from: 0, to: digits.count, by: 2).map {
+                UInt8(digits[$0] << 4 | digits[$0 + 1])
+            })
+    }
+}
+
 /// A request to a controller of Kafka, and what it answered.
 private struct RecordedExchange: CustomTestStringConvertible {
     let time: Int
@@ -25,19 +35,12 @@ private struct RecordedExchange: CustomTestStringConvertible {
         node = BrokerID(numbers[1])
         key = APIKey(rawValue: Int16(numbers[2]))
         version = Int16(numbers[3])
-        var reader = ByteReader(try Self.bytes(hex: words[4]))
+        var reader = ByteReader(try Bytes(hex: words[4]))
         _ = try RequestHeader(from: &reader)
         request = try reader.readBytes(count: reader.remaining)
-        reader = ByteReader(try Self.bytes(hex: words[5]))
+        reader = ByteReader(try Bytes(hex: words[5]))
         _ = try ResponseHeader(from: &reader, apiKey: key, apiVersion: version)
         response = try reader.readBytes(count: reader.remaining)
-    }
-
-    private static func bytes(hex: String) throws -> Bytes {
-        let digits = try hex.map { try #require($0.hexDigitValue) }
-        return Bytes(
-            stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
-        )
     }
 
     static let all: [RecordedExchange] = {

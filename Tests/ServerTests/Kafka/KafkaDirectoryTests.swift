@@ -34,8 +34,7 @@ struct KafkaDirectoryTests {
             try copyTree(KafkaRecording.directory + "/../kafka-4.3/data", to: $0)
         }
         #expect(try fixture.connect().produce("orders", batch(["new"])).baseOffset == 20)
-        #expect(
-            fixture.log.all.contains { $0.contains("apus feature downgrade streams.version=0") })
+        #expect(!fixture.log.all.contains { $0.contains("apus feature downgrade") })
         // The second start reads what the first has added to the metadata log.
         try fixture.restart()
         #expect(try fixture.connect().values("orders", from: 0).count == 21)

@@ -5,18 +5,18 @@ internal import ApusWireProtocol
 /// Whether a node that registers can work at the cluster's feature levels. There are two exceptions
 /// to Kafka's rule that it must support all of them:
 ///
-/// - New clusters start with share groups. Until they are first used, an older node that joins turns
-///   them off, so a cluster can still be founded with nodes of several releases.
-/// - A broker may lack `streams.version` if no running broker has it. This is the case when Apus opens
-///   the directories of a Kafka cluster that was stopped as a whole.
+/// - New clusters start with share groups and streams groups. Until they are first used, an older node
+///   that joins turns them off, so a cluster can still be founded with nodes of several releases.
+/// - A broker may lack `streams.version` if no running broker has it. This is the case when a cluster
+///   that was stopped as a whole goes back to an earlier release.
 extension ControllerMachine {
     func checkFeatures(
         of request: BrokerRegistrationRequest, _ context: DecisionContext
     ) throws(Refusal) {
         let ranges = request.features.map(\.range)
         for feature in image.featureLevels where !ranges.allows(feature) {
-            if feature == unusedShareGroups { continue }
-            if feature.name == SupportedFeatures.streamsName {
+            if unusedFeatures.contains(feature) { continue }
+            if feature.name == SupportedFeatures.streams.name {
                 let isServed = image.brokers.values.contains { broker in
                     broker.id.rawValue != request.brokerId && !broker.isFenced
                         && broker.features.allows(feature) && context.isHeard(broker.id)
@@ -29,18 +29,22 @@ extension ControllerMachine {
         }
     }
 
-    /// The records that turn unused share groups off, if a node with these ranges does not have them.
+    /// The records that turn off the unused features which a node with these ranges does not have.
     func recordsAdmitting(_ ranges: [FeatureRange]) -> [MetadataRecord] {
-        guard let feature = unusedShareGroups, !ranges.allows(feature) else { return [] }
-        return [.featureLevel(.init(FeatureLevel(name: feature.name, level: 0)))]
+        unusedFeatures.filter { !ranges.allows($0) }.map {
+            .featureLevel(.init(FeatureLevel(name: $0.name, level: 0)))
+        }
     }
 
-    /// The initial level of `share.version`, while the cluster is at it and has no share group state.
-    private var unusedShareGroups: FeatureLevel? {
-        let initial = FeatureLevel(name: SupportedFeatures.shares.name, level: 1)
-        let isUnused =
-            image.features[initial.name] == initial.level
-            && image.topic(named: CoordinatorTopic.shareStates) == nil
-        return isUnused ? initial : nil
+    /// The features that are at their initial level, and whose topic does not exist yet. Streams groups
+    /// have no topic of their own, so they count as used once any group is.
+    private var unusedFeatures: [FeatureLevel] {
+        [
+            (SupportedFeatures.shares.name, CoordinatorTopic.shareStates),
+            (SupportedFeatures.streams.name, CoordinatorTopic.offsets),
+        ].compactMap { name, topic in
+            let isUnused = image.features[name] == 1 && image.topic(named: topic) == nil
+            return isUnused ? FeatureLevel(name: name, level: 1) : nil
+        }
     }
 }

@@ -126,25 +126,11 @@ extension ConsumerGroup {
         }
     }
 
-    /// A member may be one epoch behind if the last answer did not reach it: it must not have more
-    /// than it was given since. Epoch 0 is always accepted: a fenced member has given up its
-    /// partitions and joins again (KAFKA-19233).
     private func checkEpoch(
         of member: ConsumerMember, _ request: ConsumerGroupHeartbeatRequest
     ) throws(Refusal) {
-        let theirs = GroupEpoch(request.memberEpoch)
-        let ours = member.state.epoch
-        if theirs == ours || theirs == .joining { return }
-        if theirs < ours, theirs == member.state.previousEpoch,
-            let owned = request.ownedPartitions, owned.isSubset(of: member.state.assigned)
-        {
-            return
-        }
-        throw Refusal(
-            .fencedMemberEpoch,
-            "The consumer group member has a \(theirs > ours ? "greater" : "smaller") member epoch "
-                + "(\(theirs)) than the one known by the group coordinator (\(ours)). The member "
-                + "must abandon all its partitions and rejoin.")
+        try member.state.check(
+            GroupEpoch(request.memberEpoch), owning: request.ownedPartitions, kind: "consumer")
     }
 
     /// Puts a member in the place of the static member of the same instance: it gets the other's
@@ -238,7 +224,7 @@ func checkHeartbeatField(_ text: String?, _ name: String, mayBeEmpty: Bool = fal
 }
 
 extension Refusal {
-    fileprivate static func invalidRequest(_ message: String) -> Refusal {
+    static func invalidRequest(_ message: String) -> Refusal {
         Refusal(.invalidRequest, message)
     }
 }

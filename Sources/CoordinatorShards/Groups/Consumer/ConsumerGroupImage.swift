@@ -161,12 +161,6 @@ extension ConsumerGroupImage {
     }
 }
 
-extension ConsumerMemberState {
-    /// After a member's state is deleted, until the member itself is.
-    fileprivate static let left = ConsumerMemberState(
-        epoch: .leaving, previousEpoch: .leaving, assigned: .none, progress: .stable)
-}
-
 // MARK: Questions
 
 extension ConsumerGroupImage {

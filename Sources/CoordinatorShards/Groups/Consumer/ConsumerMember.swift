@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
 /// A member of a consumer group: what it says of itself, and where it stands.

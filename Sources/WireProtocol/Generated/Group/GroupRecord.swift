@@ -31,6 +31,16 @@ package enum GroupRecord: KeyedRecord {
         ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue?)
     case consumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue?)
+    case streamsGroupMetadata(StreamsGroupMetadataKey, StreamsGroupMetadataValue?)
+    case streamsGroupMemberMetadata(
+        StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue?)
+    case streamsGroupTargetAssignmentMetadata(
+        StreamsGroupTargetAssignmentMetadataKey, StreamsGroupTargetAssignmentMetadataValue?)
+    case streamsGroupTargetAssignmentMember(
+        StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue?)
+    case streamsGroupCurrentMemberAssignment(
+        StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue?)
+    case streamsGroupTopology(StreamsGroupTopologyKey, StreamsGroupTopologyValue?)
 
     package init?(
         recordType: Int16, key: inout ByteReader, value: Bytes?
@@ -90,6 +100,27 @@ package enum GroupRecord: KeyedRecord {
             self = .consumerGroupRegularExpression(
                 try ConsumerGroupRegularExpressionKey(
                     from: &key, version: 0), try Self.read(value))
+        case 17:
+            self = .streamsGroupMetadata(
+                try StreamsGroupMetadataKey(from: &key, version: 0), try Self.read(value))
+        case 19:
+            self = .streamsGroupMemberMetadata(
+                try StreamsGroupMemberMetadataKey(from: &key, version: 0), try Self.read(value))
+        case 20:
+            self = .streamsGroupTargetAssignmentMetadata(
+                try StreamsGroupTargetAssignmentMetadataKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 21:
+            self = .streamsGroupTargetAssignmentMember(
+                try StreamsGroupTargetAssignmentMemberKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 22:
+            self = .streamsGroupCurrentMemberAssignment(
+                try StreamsGroupCurrentMemberAssignmentKey(
+                    from: &key, version: 0), try Self.read(value))
+        case 23:
+            self = .streamsGroupTopology(
+                try StreamsGroupTopologyKey(from: &key, version: 0), try Self.read(value))
         default: return nil
         }
     }
@@ -111,6 +142,12 @@ package enum GroupRecord: KeyedRecord {
         case .shareGroupCurrentMemberAssignment(let key, _): key
         case .shareGroupStatePartitionMetadata(let key, _): key
         case .consumerGroupRegularExpression(let key, _): key
+        case .streamsGroupMetadata(let key, _): key
+        case .streamsGroupMemberMetadata(let key, _): key
+        case .streamsGroupTargetAssignmentMetadata(let key, _): key
+        case .streamsGroupTargetAssignmentMember(let key, _): key
+        case .streamsGroupCurrentMemberAssignment(let key, _): key
+        case .streamsGroupTopology(let key, _): key
         }
     }
 
@@ -131,6 +168,12 @@ package enum GroupRecord: KeyedRecord {
         case .shareGroupCurrentMemberAssignment(_, let value): value
         case .shareGroupStatePartitionMetadata(_, let value): value
         case .consumerGroupRegularExpression(_, let value): value
+        case .streamsGroupMetadata(_, let value): value
+        case .streamsGroupMemberMetadata(_, let value): value
+        case .streamsGroupTargetAssignmentMetadata(_, let value): value
+        case .streamsGroupTargetAssignmentMember(_, let value): value
+        case .streamsGroupCurrentMemberAssignment(_, let value): value
+        case .streamsGroupTopology(_, let value): value
         }
     }
 }

@@ -1,7 +1,10 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusWireProtocol
 
-/// Where a member stands on its way to its target (record type 8). A state machine by itself.
+package typealias ConsumerMemberState = MemberState<TopicID>
+package typealias ConsumerTarget = MemberTarget<TopicID>
+
+/// Where a member stands on its way to its target (record types 8 and 22). A state machine by itself.
 ///
 /// States, inputs and what follows:
 /// - *stable*: has what its epoch's target says. A newer target makes it give up what is not in
@@ -15,10 +18,10 @@ package import ApusWireProtocol
 /// begins at 0 when it is back; `assigned` and what is pending do not overlap; a partition enters
 /// `assigned` only when nobody else has it, and leaves a member's hands only when the member said
 /// so, left or was given up. So no partition ever has two owners.
-package struct ConsumerMemberState: Equatable, Sendable {
+package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Sendable {
     package enum Progress: Equatable, Sendable {
         case stable
-        case revoking(pending: AssignedPartitions)
+        case revoking(pending: PartitionSet<Key>)
         case waiting
     }
 
@@ -26,51 +29,80 @@ package struct ConsumerMemberState: Equatable, Sendable {
     /// The epoch before `epoch`: a member that did not get the last answer still speaks of it.
     var previousEpoch: GroupEpoch
     /// What it may read.
-    var assigned: AssignedPartitions
+    var assigned: PartitionSet<Key>
     var progress: Progress
     /// When it was given each partition that it holds.
-    var assignmentEpochs = AssignmentEpochs()
+    var assignmentEpochs = AssignmentEpochs<Key>()
 
-    static let joining = ConsumerMemberState(
-        epoch: .joining, previousEpoch: .joining, assigned: .none, progress: .stable)
+    static var joining: Self {
+        Self(epoch: .joining, previousEpoch: .joining, assigned: .none, progress: .stable)
+    }
+
+    /// After a member's state is deleted, until the member itself is.
+    static var left: Self {
+        Self(epoch: .leaving, previousEpoch: .leaving, assigned: .none, progress: .stable)
+    }
 
     /// What it was told to give up and may still have.
-    var pending: AssignedPartitions {
+    var pending: PartitionSet<Key> {
         if case .revoking(let pending) = progress { pending } else { .none }
     }
 
+    var isRevoking: Bool {
+        if case .revoking = progress { true } else { false }
+    }
+
     /// All that nobody else may have.
-    package var held: AssignedPartitions { assigned.union(pending) }
+    package var held: PartitionSet<Key> { assigned.union(pending) }
 
     /// What it has held without interruption since an epoch.
-    package func held(since epoch: GroupEpoch) -> AssignedPartitions {
+    package func held(since epoch: GroupEpoch) -> PartitionSet<Key> {
         assignmentEpochs.assigned(upTo: epoch).intersection(held)
     }
 
     func isReconciled(to epoch: GroupEpoch) -> Bool {
         self.epoch == epoch && progress == .stable
     }
+
+    /// A member may be one epoch behind if the last answer did not reach it: it must not have more
+    /// than it was given since. Epoch 0 is always accepted: a fenced member has given up its
+    /// partitions and joins again (KAFKA-19233).
+    ///
+    /// - Parameter kind: of the group, for the message.
+    func check(
+        _ theirs: GroupEpoch, owning owned: @autoclosure () -> PartitionSet<Key>?, kind: String
+    ) throws(Refusal) {
+        if theirs == epoch || theirs == .joining { return }
+        if theirs < epoch, theirs == previousEpoch, owned()?.isSubset(of: assigned) == true {
+            return
+        }
+        throw Refusal(
+            .fencedMemberEpoch,
+            "The \(kind) group member has a \(theirs > epoch ? "greater" : "smaller") member epoch "
+                + "(\(theirs)) than the one known by the group coordinator (\(epoch)). The member "
+                + "must abandon all its partitions and rejoin.")
+    }
 }
 
 // MARK: Reconciliation
 
 /// What a member is to become, as of one target assignment.
-package struct ConsumerTarget {
+package struct MemberTarget<Key: Hashable & Comparable & Sendable> {
     package let epoch: GroupEpoch
-    package let partitions: AssignedPartitions
+    package let partitions: PartitionSet<Key>
 }
 
-extension ConsumerMemberState {
+extension MemberState {
     /// The state after a heartbeat.
     ///
     /// - Parameters:
     ///   - owned: what the member says that it has; nil when it says nothing of it.
     ///   - isFree: whether nobody but the member itself holds a partition.
     func reconciled(
-        to target: ConsumerTarget, owned: AssignedPartitions?,
-        isFree: (TopicID, PartitionIndex) -> Bool
-    ) -> ConsumerMemberState {
-        func mayHave(_ partitions: AssignedPartitions) -> Bool {
+        to target: MemberTarget<Key>, owned: PartitionSet<Key>?,
+        isFree: (Key, PartitionIndex) -> Bool
+    ) -> MemberState {
+        func mayHave(_ partitions: PartitionSet<Key>) -> Bool {
             owned.map { !$0.isDisjoint(with: partitions) } ?? !partitions.isEmpty
         }
         var next = self
@@ -107,7 +139,7 @@ extension ConsumerMemberState {
     }
 }
 
-// MARK: Records
+// MARK: Records of consumer groups
 
 extension ConsumerMemberState {
     /// A state that a later release may have written is taken for *waiting*: the next heartbeat
@@ -123,7 +155,9 @@ extension ConsumerMemberState {
         default: progress = .waiting
         }
         assignmentEpochs = AssignmentEpochs(
-            value.assignedPartitions + value.partitionsPendingRevocation,
+            (value.assignedPartitions + value.partitionsPendingRevocation).map {
+                ($0.topicId, $0.partitions, $0.assignmentEpochs)
+            },
             default: max(epoch, .joining))
     }
 
@@ -131,13 +165,23 @@ extension ConsumerMemberState {
         var value = ConsumerGroupCurrentMemberAssignmentValue()
         value.memberEpoch = epoch.rawValue
         value.previousMemberEpoch = previousEpoch.rawValue
-        value.assignedPartitions = assignmentEpochs.entries(for: assigned, default: epoch)
-        value.partitionsPendingRevocation = assignmentEpochs.entries(for: pending, default: epoch)
+        value.assignedPartitions = stored(assigned)
+        value.partitionsPendingRevocation = stored(pending)
         switch progress {
         case .stable: value.state = 0
         case .revoking: value.state = 1
         case .waiting: value.state = 2
         }
         return value
+    }
+
+    private func stored(_ partitions: AssignedPartitions)
+        -> [ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions]
+    {
+        partitions.topics.map { topic in
+            var entry = ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions(topic)
+            entry.assignmentEpochs = assignmentEpochs.stored(for: topic, default: epoch)
+            return entry
+        }
     }
 }

@@ -1,12 +1,15 @@
 package import ApusPrimitives
 
-/// A set of partitions by topic id: what a member has, should have or must give up.
+package typealias AssignedPartitions = PartitionSet<TopicID>
+
+/// A set of partitions by topic id: what a member has, should have or must give up. In a streams group
+/// the partitions are tasks, and a `TaskKind` takes the place of the topic id.
 ///
 /// Invariant: topics ascend strictly by id, none is without partitions, and the partitions of each
 /// ascend strictly. So equal sets are equal values, and every operation is one pass.
-package struct AssignedPartitions: Hashable, Sendable {
+package struct PartitionSet<Key: Hashable & Comparable & Sendable>: Hashable, Sendable {
     package struct Topic: Hashable, Sendable {
-        package let id: TopicID
+        package let id: Key
         package let partitions: [PartitionIndex]
     }
 
@@ -14,11 +17,11 @@ package struct AssignedPartitions: Hashable, Sendable {
 
     private init(topics: [Topic]) { self.topics = topics }
 
-    package static let none = AssignedPartitions(topics: [])
+    package static var none: PartitionSet { PartitionSet(topics: []) }
 
     /// Takes partitions in any order, the same one and the same topic more than once too.
-    package init(_ partitions: some Sequence<(TopicID, [PartitionIndex])>) {
-        var byTopic: [TopicID: [PartitionIndex]] = [:]
+    package init(_ partitions: some Sequence<(Key, [PartitionIndex])>) {
+        var byTopic: [Key: [PartitionIndex]] = [:]
         for (topic, indices) in partitions { byTopic[topic, default: []] += indices }
         topics = byTopic.compactMap { id, indices in
             indices.isEmpty ? nil : Topic(id: id, partitions: Self.ascending(indices))
@@ -35,28 +38,28 @@ package struct AssignedPartitions: Hashable, Sendable {
 
     package var isEmpty: Bool { topics.isEmpty }
 
-    package subscript(topic: TopicID) -> [PartitionIndex] {
+    package subscript(topic: Key) -> [PartitionIndex] {
         position(of: topic).map { topics[$0].partitions } ?? []
     }
 
-    package func contains(_ partition: PartitionIndex, of topic: TopicID) -> Bool {
+    package func contains(_ partition: PartitionIndex, of topic: Key) -> Bool {
         let partitions = self[topic]
         let position = lowerBound(partitions.count) { partitions[$0] < partition }
         return position < partitions.count && partitions[position] == partition
     }
 
-    private func position(of topic: TopicID) -> Int? {
+    private func position(of topic: Key) -> Int? {
         let position = lowerBound(topics.count) { topics[$0].id < topic }
         return position < topics.count && topics[position].id == topic ? position : nil
     }
 
     /// All partitions, ascending by topic id and then by index.
-    package var all: some Sequence<(TopicID, PartitionIndex)> {
+    package var all: some Sequence<(Key, PartitionIndex)> {
         topics.lazy.flatMap { topic in topic.partitions.lazy.map { (topic.id, $0) } }
     }
 
-    package func filter(_ isIncluded: (TopicID, PartitionIndex) -> Bool) -> AssignedPartitions {
-        AssignedPartitions(
+    package func filter(_ isIncluded: (Key, PartitionIndex) -> Bool) -> PartitionSet {
+        PartitionSet(
             topics: topics.compactMap { topic in
                 let kept = topic.partitions.filter { isIncluded(topic.id, $0) }
                 return kept.isEmpty ? nil : Topic(id: topic.id, partitions: kept)
@@ -66,25 +69,25 @@ package struct AssignedPartitions: Hashable, Sendable {
 
 // MARK: Sets
 
-extension AssignedPartitions {
-    package func union(_ other: AssignedPartitions) -> AssignedPartitions {
+extension PartitionSet {
+    package func union(_ other: PartitionSet) -> PartitionSet {
         if isEmpty { return other }
         return other.isEmpty ? self : merged(with: other, .union)
     }
 
-    package func intersection(_ other: AssignedPartitions) -> AssignedPartitions {
+    package func intersection(_ other: PartitionSet) -> PartitionSet {
         merged(with: other, .intersection)
     }
 
-    package func subtracting(_ other: AssignedPartitions) -> AssignedPartitions {
+    package func subtracting(_ other: PartitionSet) -> PartitionSet {
         other.isEmpty ? self : merged(with: other, .difference)
     }
 
-    package func isSubset(of other: AssignedPartitions) -> Bool {
+    package func isSubset(of other: PartitionSet) -> Bool {
         subtracting(other).isEmpty
     }
 
-    package func isDisjoint(with other: AssignedPartitions) -> Bool {
+    package func isDisjoint(with other: PartitionSet) -> Bool {
         intersection(other).isEmpty
     }
 
@@ -97,8 +100,8 @@ extension AssignedPartitions {
     }
 
     private func merged(
-        with other: AssignedPartitions, _ operation: Operation
-    ) -> AssignedPartitions {
+        with other: PartitionSet, _ operation: Operation
+    ) -> PartitionSet {
         var result: [Topic] = []
         Self.walk(topics, other.topics, by: \.id) { left, right in
             let partitions = Self.merged(
@@ -107,7 +110,7 @@ extension AssignedPartitions {
                 result.append(Topic(id: id, partitions: partitions))
             }
         }
-        return AssignedPartitions(topics: result)
+        return PartitionSet(topics: result)
     }
 
     private static func merged(
@@ -128,8 +131,8 @@ extension AssignedPartitions {
     }
 
     /// Goes through two ascending arrays together, equal elements paired.
-    private static func walk<Element, Key: Comparable>(
-        _ left: [Element], _ right: [Element], by key: (Element) -> Key,
+    private static func walk<Element, Rank: Comparable>(
+        _ left: [Element], _ right: [Element], by key: (Element) -> Rank,
         _ visit: (Element?, Element?) -> Void
     ) {
         var (l, r) = (0, 0)
@@ -144,7 +147,7 @@ extension AssignedPartitions {
 }
 
 /// The first of the indices below `count` that is not below, given that those below come first.
-private func lowerBound(_ count: Int, isBelow: (Int) -> Bool) -> Int {
+func lowerBound(_ count: Int, isBelow: (Int) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {
         let middle = low + (high - low) / 2
