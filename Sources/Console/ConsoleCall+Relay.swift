@@ -36,6 +36,7 @@ extension ConsoleCall {
         case "DescribeGroups.5": try pass(DescribeGroupsRequest.self)
         case "ConsumerGroupDescribe.0": try pass(ConsumerGroupDescribeRequest.self)
         case "ShareGroupDescribe.1": try pass(ShareGroupDescribeRequest.self)
+        case "StreamsGroupDescribe.0": try pass(StreamsGroupDescribeRequest.self)
         case "DescribeShareGroupOffsets.1": try pass(DescribeShareGroupOffsetsRequest.self)
         case "DescribeConfigs.4": try pass(DescribeConfigsRequest.self)
         case "DescribeLogDirs.4": try pass(DescribeLogDirsRequest.self)

@@ -59,6 +59,9 @@ struct AdminCall: Sendable {
         AdminCall(.deleteGroups) { try check(await $0.delete(groups: ["g"]).values) },
         AdminCall(.describeGroups) { try check(await $0.describe(groups: ["classic"]).values) },
         AdminCall(.shareGroupDescribe) { try check(await $0.describe(groups: ["share"]).values) },
+        AdminCall(.streamsGroupDescribe) {
+            try check(await $0.describe(groups: ["streams"]).values)
+        },
         AdminCall(.consumerGroupDescribe) {
             try check(await $0.describe(groups: ["consumer"]).values)
         },

@@ -121,7 +121,7 @@ extension ModelLog {
         }
     }
 
-    /// The groups "consumer", "classic" and "share" are each known to the API of their kind.
+    /// The groups "consumer", "classic", "share" and "streams" are each known to the API of their kind.
     private static func describeGroup(_ request: any RequestMessage, _ codes: ResponseCodes)
         -> (any ResponseMessage)?
     {
@@ -141,6 +141,10 @@ extension ModelLog {
             let found = result(request.groupIds, kind: "share")
             return make { $0.groups = [make { ($0.groupId, $0.errorCode) = found }] }
                 as ShareGroupDescribeResponse
+        case let request as StreamsGroupDescribeRequest:
+            let found = result(request.groupIds, kind: "streams")
+            return make { $0.groups = [make { ($0.groupId, $0.errorCode) = found }] }
+                as StreamsGroupDescribeResponse
         default: return nil
         }
     }

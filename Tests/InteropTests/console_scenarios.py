@@ -9,10 +9,12 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
+import wire
 from cases.security import allow
 from clients import share
 from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AclOperation, ResourceType
+from definitions import API
 from harness import require
 from kafka import KafkaAdminClient
 from kafka import TopicPartition as Partition
@@ -182,6 +184,26 @@ def share_groups_show_members_and_lag_and_move(stage, page):
     page.sees("workers share\tEmpty\tpayments\t–")
     page.value("location.hash = '#group?name=workers'")
     page.sees("not known")
+
+
+def streams_groups_show_tasks_and_lag(stage, page):
+    stage.create(["customers"])
+    stage.commit("app", 10)
+    subtopology = {"subtopologyId": "0", "sourceTopics": ["customers", "orders"]}
+    join = {
+        "groupId": "app",
+        "memberId": "thread-1",
+        "rebalanceTimeoutMs": 60_000,
+        "topology": {"subtopologies": [subtopology]},
+        "userEndpoint": {"host": "localhost", "port": 7070},
+    } | {f"{role}Tasks": [] for role in ("active", "standby", "warmup")}
+    with wire.Connection(stage.client["bootstrap.servers"]) as connection:
+        assert API("StreamsGroupHeartbeat", 0).ask(connection, join)["activeTasks"]
+    page.type("g")
+    page.sees("app streams\tStable\tcustomers, orders\t110")
+    page.type("j", "Enter")
+    page.sees("customers: 0; orders: 0, 1, 2\t0_0, 0_1, 0_2")
+    stage.look("streams-group")
 
 
 def an_unusable_dead_letter_topic_is_shown(stage, page):

@@ -64,13 +64,13 @@ extension KafkaAdmin {
         public let inSyncReplicas: [Int32]
     }
 
-    /// A consumer group or a share group at one moment.
+    /// A consumer group, a share group or a streams group at one moment.
     public struct GroupInfo: Sendable, Hashable {
         /// Its id.
         public let id: String
         /// As Kafka names it, such as `Stable` or `Empty`.
         public let state: String
-        /// `classic`, `consumer` for KIP-848, `share`, or `streams` for a group that Kafka has left.
+        /// `classic`, `consumer` for KIP-848, `share`, or `streams` for KIP-1071.
         public let groupProtocol: String
         /// The assignor in use. Empty while there is none.
         public let assignor: String

@@ -43,11 +43,21 @@ extension Admin {
                 described[group.groupId] = GroupDescription.outcome(group, coordinator)
             }
             let missing = others.filter { described[$0]?.isUnknownHere == true }
-            if missing.isEmpty || !connection.knows(.shareGroupDescribe) { return described }
-            var shared = ShareGroupDescribeRequest()
-            shared.groupIds = missing.map(\.text)
-            for group in try await connection.call(shared, by: deadline).groups {
-                let outcome = GroupDescription.outcome(group, coordinator)
+            if !missing.isEmpty, connection.knows(.shareGroupDescribe) {
+                var shared = ShareGroupDescribeRequest()
+                shared.groupIds = missing.map(\.text)
+                for group in try await connection.call(shared, by: deadline).groups {
+                    let outcome = GroupDescription.outcome(group, coordinator)
+                    if !outcome.isUnknownHere { described[group.groupId] = outcome }
+                }
+            }
+            var streams = StreamsGroupDescribeRequest()
+            streams.groupIds = missing.filter { described[$0]?.isUnknownHere == true }.map(\.text)
+            if streams.groupIds.isEmpty || !connection.knows(.streamsGroupDescribe) {
+                return described
+            }
+            for group in try await connection.call(streams, by: deadline).groups {
+                let outcome = try await outcome(of: group, coordinator, by: deadline)
                 if !outcome.isUnknownHere { described[group.groupId] = outcome }
             }
             return described
@@ -140,7 +150,7 @@ extension GroupDescription {
             return .failure(error)
         }
         let isConsumer = group.protocolType == "consumer"
-        // Apus describes the streams groups that it keeps for Kafka in this way.
+        // Apus describes empty streams groups in this way while they are switched off.
         let isStreams = group.protocolType == "streams" && group.members.isEmpty
         return .success(
             GroupDescription(

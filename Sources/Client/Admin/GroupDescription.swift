@@ -48,6 +48,16 @@ package struct GroupMember: Sendable {
     package let host: String
     /// What it reads now, in order; nil where its group does not speak the consumers' protocol.
     package let assignment: [TopicPartition]?
+    /// Set for a member of a streams group.
+    package var tasks: StreamsTasks?
+}
+
+/// The tasks of a member of a streams group, each named as Kafka Streams does: `0_3`.
+package struct StreamsTasks: Sendable {
+    /// The instance of the application.
+    package let process: String
+    package let active: [String]
+    package let standby: [String]
 }
 
 /// How far a group has read a partition.

@@ -22,6 +22,10 @@ const partitionList = partitions =>
     .map(t => `${t.name}: ${t.partitions.sort(compare).join(', ')}`)
     .join('; ');
 
+/** Such as "0_1, 1_0". @param {Tasks[]} tasks */
+const taskList = tasks =>
+  tasks.flatMap(t => t.partitions.map(index => `${t.subtopology}_${index}`)).join(', ') || '–';
+
 /**
  * With a topic: the groups that read it, and their lag in it.
  * @param {HTMLElement} view
@@ -33,6 +37,7 @@ function groupsView(view, { topic }) {
     Group: g => [
       link(g.name, 'group', { name: g.name }),
       isShare(g) && [' ', badge('share', 'note')],
+      isStreams(g) && [' ', badge('streams', 'note')],
     ],
     State: groupState,
     'Topics.wide.key': g => [...new Set(g.progress.map(p => p.topic))].join(', '),
@@ -99,6 +104,10 @@ function groupView(view, { name }) {
           Client: m => m.client,
           'Host.wide': m => m.host,
           Partitions: m => partitionList(m.assigned) || '–',
+          ...isStreams(group) && {
+            'Active tasks': m => taskList(m.has.active),
+            'Standby tasks': m => taskList(m.has.standby),
+          },
         },
         members ? 'None.' : 'The members are not known.',
       ),

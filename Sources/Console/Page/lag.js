@@ -2,6 +2,8 @@
 
 /** @param {Pick<Group, 'type'>} group */
 const isShare = group => group.type.toLowerCase() === 'share';
+/** @param {Pick<Group, 'type'>} group */
+const isStreams = group => group.type.toLowerCase() === 'streams';
 
 /**
  * Adds to each group its members, and what is assigned to them.
@@ -13,14 +15,17 @@ async function addMembers(groups, coordinator) {
   const active = groups.filter(group => !group.members);
   const byName = new Map(active.map(group => [group.name, group]));
   /** @type {Record<string, string>} */
-  const byType = { consumer: 'ConsumerGroupDescribe', share: 'ShareGroupDescribe' };
+  const byType = {
+    consumer: 'ConsumerGroupDescribe', share: 'ShareGroupDescribe', streams: 'StreamsGroupDescribe',
+  };
   const byAPI = Map.groupBy(active, group => byType[group.type.toLowerCase()] ?? 'DescribeGroups');
   for (const [api, own] of byAPI) {
     const response = await kafka(api, { names: own.map(group => group.name) }, coordinator);
-    for (const { name, error, protocol, members } of response.groups) {
+    for (const { name, error, protocol, members, topology } of response.groups) {
       if (error) continue;
       for (const member of members) {
-        if (api !== 'DescribeGroups') member.assigned = expand(member.has.topics);
+        if (topology) member.assigned = inputsOf(member.has.active, topology.parts);
+        else if (api !== 'DescribeGroups') member.assigned = expand(member.has.topics);
         else member.assigned = protocol === 'consumer' ? decodeAssignment(member.has) : [];
       }
       byName.get(name).members = members;
@@ -33,6 +38,16 @@ async function addMembers(groups, coordinator) {
  * @returns {Partition[]}
  */
 const expand = topics => topics.flatMap(t => t.partitions.map(index => ({ topic: t.name, index })));
+
+/**
+ * The partitions that tasks of a streams group read. A narrow input may lack some of them.
+ * @param {Tasks[]} tasks
+ * @param {{ id: string, sources: string[], repartitioned: { name: string }[] }[]} parts
+ */
+const inputsOf = (tasks, parts) => expand(tasks.flatMap(({ subtopology, partitions }) =>
+  parts.filter(part => part.id === subtopology)
+    .flatMap(part => [...part.sources, ...part.repartitioned.map(topic => topic.name)])
+    .map(name => ({ name, partitions }))));
 
 /**
  * The partitions with a committed offset or a member. Those whose offset cannot be read now are among
@@ -85,6 +100,13 @@ async function loadGroups({ name, topic }) {
   const deleted = new Set(topics.filter(t => t.error === unknownTopic).map(t => t.name));
   const byID = new Map((await withBounds(topics)).map(p => [idOf(p), p]));
   for (const group of groups) {
+    if (isStreams(group)) {
+      /** @param {Progress} p */
+      const isReal = p => byID.has(idOf(p)) || p.offset != null || p.isUnknown;
+      group.progress = group.progress.filter(isReal);
+      // A view of one topic has not loaded the others.
+      if (!topic) for (const m of group.members ?? []) m.assigned = m.assigned.filter(isReal);
+    }
     group.progress = group.progress.map(p => ({ ...byID.get(idOf(p)), ...p }));
     // Without a committed offset, every message waits. A share group's settings decide that.
     for (const p of group.progress) {

@@ -3,6 +3,7 @@
 const utf8 = new TextDecoder();
 
 // A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
+// In a response, {orNull: layout} is a structure that may be null.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
 const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
 /** @param {object} fields */
@@ -13,6 +14,11 @@ const withID = fields =>
 const outcome = { error: i16, message: text };
 const setting = { name: text, value: text, readOnly: i8, source: i8, sensitive: i8 };
 const assignment = { topics: [{ idHigh: i64, idLow: i64, name: text, partitions: [i32] }] };
+const tasks = [{ subtopology: text, partitions: [i32] }];
+const roles = { active: tasks, standby: tasks, warmup: tasks };
+const pairs = [{ key: text, value: text }];
+const ownTopics = [{ name: text, partitions: i32, replicas: i16, settings: pairs }];
+const taskOffsets = [{ subtopology: text, partition: i32, offset: i64 }];
 
 const voter = { id: i32, diskHigh: i64, diskLow: i64, end: i64, fetched: i64, caughtUp: i64 };
 
@@ -43,6 +49,14 @@ const apis = {
     ...outcome, name: text, state: text, epoch: i32, targetEpoch: i32, assignor: text,
     members: [{ id: text, rack: text, epoch: i32, client: text, host: text, wants: [text],
       has: assignment }], rights: i32 }] }],
+  StreamsGroupDescribe: [0, { names: [text], rights: i8 }, { groups: [{
+    ...outcome, name: text, state: text, epoch: i32, targetEpoch: i32,
+    topology: { orNull: { epoch: i32, parts: [{
+      id: text, sources: [text], sinks: [text], changelogs: ownTopics, repartitioned: ownTopics }] } },
+    members: [{ id: text, epoch: i32, instance: text, rack: text, client: text, host: text,
+      topologyEpoch: i32, process: text, endpoint: { orNull: { host: text, port: i16 } }, tags: pairs,
+      offsets: taskOffsets, ends: taskOffsets, has: roles, target: roles, classic: i8 }],
+    rights: i32 }] }],
   DescribeShareGroupOffsets: [1, { groups: [{ name: text, topics: [{}] }] }, { groups: [{
     name: text, topics: withID({ offset: i64, epoch: i32, unfinished: i64, ...outcome }),
     ...outcome }] }],
@@ -145,6 +159,8 @@ function decode(whole, buffer) {
       for (let left = varint() - 1; left > 0; left--) items.push(read(layout[0]));
       return items;
     }
+    const { orNull } = /** @type {Decoded} */ (layout);
+    if (orNull) return read(i8) < 0 ? null : read(orNull);
     /** @type {Decoded} */
     const fields = {};
     for (const name in /** @type {object} */ (layout)) {

@@ -43,6 +43,13 @@ interface Member {
   client: string;
   host: string;
   assigned: Partition[];
+  /** Read only of a member of a streams group. */
+  has: { active: Tasks[]; standby: Tasks[] };
+}
+
+interface Tasks {
+  subtopology: string;
+  partitions: number[];
 }
 
 /** A partition that a group reads, or has read. */

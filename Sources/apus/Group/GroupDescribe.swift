@@ -11,6 +11,7 @@ struct GroupDescribe: ClusterCommand {
         partition that is assigned and has no committed offset, every record is lag.
         A share group's offset is its first unfinished record, and its lag is the
         number of unfinished records. If it is stalled, the last line says why.
+        For a streams group, a second table has each member's tasks.
 
           $ apus group describe billing
 
@@ -88,6 +89,7 @@ struct GroupDescribe: ClusterCommand {
             } else {
                 if number > 0 { session.output.write("\n") }
                 write(progress, session.output)
+                writeTasks(of: group, session.output)
                 writeHeld(progress, stable, session.output)
                 if let trouble { session.output.write(trouble.sentence.printable + "\n") }
             }
@@ -122,6 +124,20 @@ struct GroupDescribe: ClusterCommand {
         if progress.entries.count > 1 {
             table.add(["total", "", "", "", progress.lag.text, "", "", ""])
         }
+        table.write(to: output)
+    }
+
+    private func writeTasks(of group: GroupDescription, _ output: Output) {
+        guard group.kind == .streams, !group.members.isEmpty else { return }
+        var table = Table(["MEMBER", "PROCESS", "ACTIVE", "STANDBY"], rightAligned: [])
+        for member in group.members {
+            guard let tasks = member.tasks else { continue }
+            let lists = [tasks.active, tasks.standby].map {
+                $0.isEmpty ? "-" : $0.joined(separator: ",")
+            }
+            table.add([member.id, tasks.process] + lists)
+        }
+        output.write("\n")
         table.write(to: output)
     }
 
@@ -170,6 +186,11 @@ struct GroupDescribe: ClusterCommand {
             entry.add("client", member.clientID)
             entry.add("host", member.host)
             entry.add("partitions", Int64(member.assignment?.count ?? 0))
+            if let tasks = member.tasks {
+                entry.add("process", tasks.process)
+                entry.add("activeTasks", each: tasks.active) { output.writeJSON($0) }
+                entry.add("standbyTasks", each: tasks.standby) { output.writeJSON($0) }
+            }
             entry.end(line: false)
         }
         object.add("partitions", each: progress.entries) { part in

@@ -58,7 +58,7 @@ struct GroupResetOffsets: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let kind = try await kindOfEmptyGroup(session.admin)
-        // Kafka describes a streams group as missing, and it has offsets all the same.
+        // A group of a kind that cannot be described counts as missing, and may have offsets.
         let committed = try await session.admin.offsets(ofGroup: group, kind)
         let partitions = try await partitions(session, committed)
         if partitions.isEmpty {
