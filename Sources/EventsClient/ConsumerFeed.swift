@@ -16,7 +16,14 @@ struct ConsumerFeed: RecordFeed {
         let plan = try await ReadPlan(request, backend)
         let (kafka, topic) = (try backend.session.kafka, KafkaTopic(request.topic))
         let failure = Watched<EventLogError?>(nil)
-        let hooks = ConsumerHooks(dataLost: { loss in failure.update { $0 = EventLogError(loss) } })
+        var hooks = ConsumerHooks(dataLost: { loss in failure.update { $0 = EventLogError(loss) } })
+        if let start = plan.unstored {
+            hooks.assigned = { change in
+                do { try await start.store(in: change) } catch {
+                    failure.update { $0 = EventLogError.translating(error) as? EventLogError }
+                }
+            }
+        }
         func feed(_ records: RawRecords) -> ConsumerFeed {
             ConsumerFeed(
                 records: records, topic: topic.name, isNamed: plan.group != nil, failure: failure)
@@ -25,7 +32,10 @@ struct ConsumerFeed: RecordFeed {
             if let group = plan.group {
                 try await kafka.consume(
                     topic, group: group, until: plan.end, settings: plan.settings, hooks: hooks
-                ) { records in try await untranslated { try await body(feed(records)) } }
+                ) { records in
+                    try await plan.unstored?.wait(atMost: kafka.settings.operationTimeout)
+                    try await untranslated { try await body(feed(records)) }
+                }
             } else if request.stop.isAtEnd {
                 try await kafka.read(
                     plan.starts, key: topic.key, value: topic.value, until: plan.end,
@@ -75,6 +85,7 @@ private struct ReadPlan {
     var group: String?
     var starts: [KafkaPartition: ReadStart] = [:]
     var end = ReadEnd.never
+    var unstored: UnstoredStart?
     var settings: ConsumerSettings
 
     init(_ request: ReadRequest, _ backend: KafkaBackend) async throws {
@@ -99,7 +110,7 @@ private struct ReadPlan {
             starts[KafkaPartition(place)] = offset.map(ReadStart.offset) ?? .earliest
         case .named(let name, let start):
             (group, settings.commitMode) = (name, .marked)
-            settings.start = try await Self.store(start, for: name, in: request.topic, backend)
+            try await store(start, for: name, in: request.topic, backend)
         }
         guard request.stop.isAtEnd else { return }
         if ends == nil { ends = try await session.ends(of: places) }
@@ -108,21 +119,54 @@ private struct ReadPlan {
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(50))
     }
 
-    /// Gives a new name its positions, and returns where partitions without one begin.
-    private static func store(
+    /// Gives a new name its positions.
+    private mutating func store(
         _ start: ReadPosition, for name: String, in topic: String, _ backend: KafkaBackend
-    ) async throws -> ReadStart {
-        if start == .earliest { return .earliest }
-        if case .offset = start { return ReadStart(start) }
+    ) async throws {
+        if start == .earliest { return }
+        if case .offset = start {
+            settings.start = ReadStart(start)
+            return
+        }
         // A partition without a position was added after the name had begun.
-        guard try await backend.positions(of: name, in: topic).isEmpty else { return .earliest }
+        guard try await backend.positions(of: name, in: topic).isEmpty else { return }
         let offsets = try await backend.offsets(of: topic, at: start)
         do {
             try await backend.setPositions(of: name, in: topic, to: offsets)
-            return .earliest
-        } catch let error as EventLogError where error.kind == .failed {
-            // The group has members. They have stored the positions, unless they read other topics.
-            return ReadStart(start)
+        } catch let error as EventLogError where error.isOfRunningGroup {
+            unstored = UnstoredStart(name: name, topic: topic, offsets: offsets, backend: backend)
+        }
+    }
+}
+
+/// Where a name begins in a topic, if its group is running already. Only a member can store that.
+private struct UnstoredStart: Sendable {
+    let name: String
+    let topic: String
+    let offsets: [Int64]
+    let backend: KafkaBackend
+    let wasAssigned = Watched(false)
+
+    /// Moves to the start in the new partitions that have no position, and commits it.
+    func store(in change: PartitionChange) async throws {
+        defer { wasAssigned.update { $0 = true } }
+        let stored = try await backend.positions(of: name, in: topic)
+        var starts: [KafkaPartition: GroupOffset] = [:]
+        for partition in change.partitions {
+            let number = partition.place.partition
+            guard stored[number] == nil, offsets.indices.contains(number) else { continue }
+            try change.consumer.seek(partition, to: .offset(offsets[number]))
+            starts[partition] = GroupOffset(offsets[number])
+        }
+        // If this fails, the consumer commits its positions later.
+        if !starts.isEmpty { try? await change.consumer.commit(starts) }
+    }
+
+    /// With a limit, because a consumer that has failed says so only when it is asked for records.
+    func wait(atMost limit: Duration) async throws {
+        let began = ContinuousClock.now
+        while !wasAssigned.value, .now - began < limit {
+            try await Task.sleep(for: .milliseconds(20))
         }
     }
 }

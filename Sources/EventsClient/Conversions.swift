@@ -83,8 +83,11 @@ extension EventLogError {
 
     private static let invalidArgumentCodes = [
         ErrorCode.invalidTopicException, .invalidPartitions, .invalidConfig, .invalidRecord,
-        .invalidTimestamp,
+        .invalidTimestamp, .nonEmptyGroup,
     ].map(\.rawValue)
+
+    /// Whether positions could not be set because their group is running.
+    var isOfRunningGroup: Bool { (cause as? KafkaError)?.code == ErrorCode.nonEmptyGroup.rawValue }
 
     /// A store's reader throws in these cases, where a consumer would go on.
     init(_ loss: DataLoss) {

@@ -41,7 +41,9 @@ struct GroupFeed: WorkFeed {
         }
         var settings = session.consumerSettings
         (settings.groupProtocol, settings.assignors) = (.classic, [.range])
-        (settings.commitMode, settings.instanceID) = (.manual, instance)
+        settings.commitMode = .manual
+        // With a topic, because one instance may read several under one name, each as a member.
+        settings.instanceID = instance.map { "\($0)-\(topics.min() ?? "")" }
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
         let codec = RecordCodec<KafkaBytes?>.bytes

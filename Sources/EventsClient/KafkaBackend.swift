@@ -58,7 +58,21 @@ package struct KafkaBackend: EventBackend {
                 try await Task.sleep(for: .milliseconds(200))
             }
         }
-        session.memory.update { _ = $0.existing.insert(topic) }
+        session.noteExisting(topic)
+    }
+
+    package func deletesRecords(_ topic: String) async throws -> Bool {
+        let settings: [String: String]
+        do {
+            settings = try await translating {
+                try await session.kafka.admin.settings(ofTopic: topic)
+            }
+        } catch let error as EventLogError where [.denied, .unknownTopic].contains(error.kind) {
+            // The program may not read settings, or this broker does not know the new topic yet.
+            return false
+        }
+        return settings["cleanup.policy", default: "compact"] != "compact"
+            && ["retention.ms", "retention.bytes"].contains { settings[$0, default: "-1"] != "-1" }
     }
 
     package func describe(_ topic: String) async throws -> TopicFacts {

@@ -39,6 +39,7 @@ struct Session: Sendable {
     }
 
     func describe(_ topic: String) async throws -> TopicFacts {
+        if let error = EventLogError(checking: topic) { throw error }
         let wasKnown = memory.value.existing.contains(topic)
         var attemptsLeft = wasKnown ? 10 : 1
         while true {
@@ -62,6 +63,11 @@ struct Session: Sendable {
     func require(_ topic: String, asksAgain: Bool = false) async throws {
         if !asksAgain, memory.value.existing.contains(topic) { return }
         _ = try await describe(topic)
+        noteExisting(topic)
+    }
+
+    func noteExisting(_ topic: String) {
+        kafka.neverCreate(topic)
         memory.update { _ = $0.existing.insert(topic) }
     }
 
@@ -91,8 +97,31 @@ struct Session: Sendable {
 
     /// Writes the records in one transaction, with what `more` adds to it. Throws the client's errors.
     ///
+    /// After a cancellation it goes on for a few seconds. A commit that is cut short can leave its
+    /// transaction open, which holds up every reader until `transaction.timeout.ms`.
+    ///
     /// - Returns: the offset after the last record of each part that names its partition.
     func commit(
+        _ output: EventOutput, as id: TransactionID,
+        and more: @escaping @Sendable (KafkaTransaction) async throws -> Void
+    ) async throws -> [Place: Int64] {
+        try Task.checkCancellation()
+        let writing = Task { try await write(output, as: id, and: more) }
+        let limit = Watched<Task<Void, any Error>?>(nil)
+        defer { limit.value?.cancel() }
+        return try await withTaskCancellationHandler {
+            try await writing.value
+        } onCancel: {
+            limit.update {
+                $0 = Task {
+                    try await Task.sleep(for: .seconds(5))
+                    writing.cancel()
+                }
+            }
+        }
+    }
+
+    private func write(
         _ output: EventOutput, as id: TransactionID,
         and more: (KafkaTransaction) async throws -> Void
     ) async throws -> [Place: Int64] {

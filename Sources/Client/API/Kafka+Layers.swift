@@ -30,6 +30,17 @@ extension Kafka {
         try await producer().submit(record, .awaited)
     }
 
+    /// Keeps this client's producers from creating the topic again once it has been deleted.
+    package func neverCreate(_ topic: String) {
+        cluster.neverCreated.withLock { _ = $0.insert(topic) }
+    }
+
+    /// Its `security.protocol`.
+    package var securityProtocol: String {
+        (cluster.configuration.credentials == nil ? "" : "SASL_")
+            + (cluster.configuration.tls == nil ? "PLAINTEXT" : "SSL")
+    }
+
     package func report(_ kind: KafkaEvent.Kind, _ message: String) {
         cluster.events.post(kind, .warning, message)
     }

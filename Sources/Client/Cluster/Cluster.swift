@@ -30,6 +30,8 @@ package actor Cluster {
     nonisolated let metadataTurns = Turns()
     /// Whoever looks for a coordinator again has had no success with the last one.
     nonisolated let coordinatorTurns = Turns(length: 1)
+    /// The topics that no producer asks the cluster to create.
+    nonisolated let neverCreated = Guarded<Set<String>>([])
 
     /// Responses come in the order of requests, so work that waits for long or sends much has a
     /// connection of its own.

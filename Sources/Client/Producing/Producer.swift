@@ -133,6 +133,13 @@ final class Producer: KafkaPart {
 
     // MARK: Effects
 
+    private func lookUp(_ topics: [String], creating: Bool) {
+        if topics.isEmpty { return }
+        cluster.tasks.start { [self] in
+            step(.metadata(topics: topics, await cluster.refresh(topics, creating: creating)))
+        }
+    }
+
     private func run(_ signals: AsyncStream<Void>) async {
         var senders: [BrokerID: BrokerSender] = [:]
         for await _ in signals { carryOutEffects(&senders) }
@@ -184,10 +191,9 @@ final class Producer: KafkaPart {
                     timer.token = loop.schedule(at: time) { self.step(.timer) }
                 }
             case .lookUp(let topics, let mayCreate):
-                cluster.tasks.start { [self] in
-                    let result = await cluster.refresh(topics, creating: mayCreate)
-                    step(.metadata(topics: topics, result))
-                }
+                let barred = mayCreate ? cluster.neverCreated.withLock { $0 } : []
+                lookUp(topics.filter { !barred.contains($0) }, creating: mayCreate)
+                lookUp(topics.filter(barred.contains), creating: false)
             case .requestIdentity:
                 cluster.tasks.start {
                     await self.step(.identity(self.cluster.newProducerIdentity()))

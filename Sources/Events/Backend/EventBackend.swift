@@ -11,6 +11,8 @@ package protocol EventBackend: Sendable {
     /// Creates the topic unless it exists.
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws
     func describe(_ topic: String) async throws -> TopicFacts
+    /// Whether the topic is known to delete records by age or size.
+    func deletesRecords(_ topic: String) async throws -> Bool
 
     /// Where a reader of committed records would begin in each partition.
     func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64]

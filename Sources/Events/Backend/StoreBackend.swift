@@ -18,6 +18,7 @@ struct StoreBackend: EventBackend {
     var store: LogStore? { base }
 
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws {
+        if let error = EventLogError(checking: topic) { throw error }
         var settings = isState ? TopicSettings.state : keeping.isCompacted ? .compacted : .init()
         settings.retention = keeping.age
         try await base.perform { [settings] in
@@ -27,14 +28,22 @@ struct StoreBackend: EventBackend {
 
     func describe(_ name: String) async throws -> TopicFacts {
         try await base.perform {
-            let topic = try base.topic(name)
+            let topic = try base.programTopic(name)
             return TopicFacts(id: topic.id, partitions: topic.partitionCount)
+        }
+    }
+
+    func deletesRecords(_ name: String) async throws -> Bool {
+        try await base.perform {
+            let settings = try base.programTopic(name).settings
+            return settings.cleanup != .compact
+                && (settings.retention != nil || settings.retentionBytes != nil)
         }
     }
 
     func offsets(of name: String, at position: ReadPosition) async throws -> [Int64] {
         try await base.perform {
-            let topic = try base.topic(name)
+            let topic = try base.programTopic(name)
             let ends = try topic.stableEnds()
             if position == .latest { return ends }
             return try ends.indices.map { try topic.partition($0).offset(of: position) }
@@ -44,7 +53,8 @@ struct StoreBackend: EventBackend {
     func positions(of name: String, in topic: String) async throws -> [Int: Int64] {
         try await base.perform {
             let cursor = try base.cursor(named: name)
-            return try base.topic(topic).partitions.reduce(into: [:]) { positions, partition in
+            return try base.programTopic(topic).partitions.reduce(into: [:]) {
+                positions, partition in
                 positions[partition.index] = try cursor.position(of: partition)
             }
         }
@@ -57,7 +67,7 @@ struct StoreBackend: EventBackend {
         }
         defer { Self.claims.update { _ = $0.remove(claim) } }
         try await base.perform {
-            let (cursor, topic) = (try base.cursor(named: name), try base.topic(topic))
+            let (cursor, topic) = (try base.cursor(named: name), try base.programTopic(topic))
             for (index, offset) in offsets.enumerated() {
                 try cursor.reset(to: .offset(offset), in: try topic.partition(index))
             }
@@ -68,7 +78,7 @@ struct StoreBackend: EventBackend {
         var hasWritten = false
         do {
             let topics = try await base.perform {
-                try output.parts.map { try base.topic($0.topic) }
+                try output.parts.map { try base.programTopic($0.topic) }
             }
             for (topic, part) in zip(topics, output.parts) {
                 let isSmall = output.bytes < Self.pieceBytes
@@ -149,6 +159,12 @@ extension [NewRecord] {
 }
 
 extension LogStore {
+    /// Like `topic`, but not for the store's own topics.
+    func programTopic(_ name: String) throws -> Topic {
+        if let error = EventLogError(checking: name) { throw error }
+        return try topic(name)
+    }
+
     /// Runs blocking calls on the store's threads, and translates their errors.
     func perform<Success: Sendable>(_ body: @escaping @Sendable () throws -> Success) async throws
         -> Success
@@ -158,7 +174,7 @@ extension LogStore {
 
     /// Writes the records in one transaction, with what `more` adds to it.
     func commit(_ output: EventOutput, and more: (inout Transaction) throws -> Void) async throws {
-        let topics = try await perform { try output.parts.map { try self.topic($0.topic) } }
+        let topics = try await perform { try output.parts.map { try self.programTopic($0.topic) } }
         do {
             try await transaction { transaction in
                 for (topic, part) in zip(topics, output.parts) {

@@ -34,7 +34,7 @@ final class StoreReader: Sendable {
         starts: (Topic) throws -> [Int64?]
     ) throws {
         self.store = store
-        topics = try names.map { try store.topic($0) }
+        topics = try names.map { try store.programTopic($0) }
         var state = State()
         for topic in topics {
             let starts = try starts(topic)

@@ -1,3 +1,5 @@
+internal import LogCore
+
 extension EventLog {
     /// Runs a job. Its output, its state and its positions commit together, so each input record takes
     /// effect exactly once.
@@ -14,6 +16,11 @@ extension EventLog {
         if let mistake = job.mistake ?? (topics.isEmpty ? "it has no input" : nil) {
             throw EventLogError(.invalidArgument, "the job \(name) cannot run: \(mistake)")
         }
+        let sideTopics = (job.clocked.map(\.lateTopic) + [job.deadLetters]).compactMap(\.self)
+        if !job.stateNames.isEmpty {
+            try StateLogs.requireAbsent(of: name, from: topics + sideTopics)
+            try await requireState(of: name, reading: topics)
+        }
         var facts: [TopicFacts] = []
         for topic in topics { facts.append(try await backend.describe(topic)) }
         let partitions = facts[0].partitions
@@ -24,7 +31,7 @@ extension EventLog {
                 "the inputs of the job \(name) need the same number of partitions, so that equal keys "
                     + "meet: \(counts.joined(separator: ", "))")
         }
-        for topic in (job.clocked.map(\.lateTopic) + [job.deadLetters]).compactMap(\.self) {
+        for topic in sideTopics {
             try await ensureSideTopic(topic, partitions: partitions, sources: topics)
         }
         let logs =
@@ -41,5 +48,36 @@ extension EventLog {
             throw error
         }
         await logs?.close()
+    }
+
+    /// Throws if the job is past the start of an input and has no state topic. It would go on with
+    /// wrong results.
+    private func requireState(of name: String, reading topics: [String]) async throws {
+        let state = StateLogs.topic(of: name)
+        func exists() async throws -> Bool {
+            do { _ = try await backend.describe(state) } catch let error as EventLogError
+                where error.kind == .unknownTopic
+            {
+                return false
+            }
+            return true
+        }
+        if try await exists() { return }
+        var hasBegun = false
+        for topic in topics where !hasBegun {
+            let starts = try await backend.offsets(of: topic, at: .earliest)
+            let positions = try await backend.positions(of: name, in: topic)
+            hasBegun = starts.enumerated().contains { positions[$0] ?? 0 > $1 }
+        }
+        guard hasBegun else { return }
+        // Another instance may have created it just now, and one broker may not know that yet.
+        for _ in 0..<10 {
+            try await Task.sleep(for: .milliseconds(100))
+            if try await exists() { return }
+        }
+        throw EventLogError(
+            .unknownTopic,
+            "the job \(name) has positions, but its state \(state) is missing; reset it to .earliest, "
+                + "or to go on with an empty state, ensure that topic with .newestPerKey")
     }
 }

@@ -16,6 +16,8 @@ public final class JobContext {
     /// nil for a job without state.
     var share: JobShare?
     private var topic = ""
+    /// Each topic gets one copy of the record, however many handlers and windows set it aside.
+    private var copiedTo: [String] = []
     private let job: StreamJob
 
     init(_ job: StreamJob) { self.job = job }
@@ -48,6 +50,7 @@ public final class JobContext {
 
     func begin(_ record: LogRecord, of topic: String) {
         (self.record, self.topic, timestamp) = (record, topic, record.timestamp.asEventTime)
+        if !copiedTo.isEmpty { copiedTo = [] }
     }
 
     func state() throws -> PartitionState {
@@ -64,7 +67,7 @@ public final class JobContext {
 
     /// Copies the record to a topic for late records.
     func setAside(in topic: String?) {
-        guard let topic else { return }
+        guard let topic, isFirstCopy(for: topic) else { return }
         output.append(
             NewRecord(record.value, key: record.key, headers: record.headers, timestamp: timestamp),
             to: topic)
@@ -81,11 +84,18 @@ public final class JobContext {
     func orDeadLetter<Success>(_ decode: () throws -> Success) throws -> Success? {
         do { return try decode() } catch {
             guard let deadLetters = job.deadLetters else { throw error }
+            guard isFirstCopy(for: deadLetters) else { return nil }
             output.append(
                 NewRecord(deadLetter: record, of: topic, group: job.name, error: error),
                 to: deadLetters)
             return nil
         }
+    }
+
+    private func isFirstCopy(for topic: String) -> Bool {
+        if copiedTo.contains(topic) { return false }
+        copiedTo.append(topic)
+        return true
     }
 
     private func undeclared(_ what: String) -> EventLogError {
@@ -104,7 +114,7 @@ final class JobShare {
     init(_ job: StreamJob, number: Int, log: LogPartition) throws {
         let state = PartitionState(log)
         (self.number, self.log, self.state) = (number, log, state)
-        timers = try job.clocked.map { try Timers(StateKey(name: $0.name), in: state) }
+        timers = try job.clocked.map { try Timers($0.name, rules: $0.rules, in: state) }
     }
 
     var mayBeDue: Bool { timers.contains { $0.mayBeDue } }

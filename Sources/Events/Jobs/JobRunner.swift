@@ -92,6 +92,7 @@ final class JobRunner: Worker, @unchecked Sendable {
         if !inbox.lanes.contains(where: \.isWaiting) { try merge(&inbox.lanes) }
         var output = exchange(&context.output, with: EventOutput())
         guard let logs else { return output }
+        try StateLogs.requireAbsent(of: job.name, from: output.parts.map(\.topic))
         for (number, share) in shares {
             for timers in share.timers { try timers.save() }
             let changes = share.state.takeChanges()
@@ -154,8 +155,9 @@ final class JobRunner: Worker, @unchecked Sendable {
 
     private func handle(_ record: LogRecord, from source: Source) throws {
         context.share = source.share
+        context.begin(record, of: job.inputs[source.input].topic)
         for handler in job.inputs[source.input].handlers {
-            context.begin(record, of: job.inputs[source.input].topic)
+            context.timestamp = record.timestamp.asEventTime
             try handler(record, context)
         }
         countStep(in: source.share)

@@ -8,7 +8,8 @@ extension StreamJob {
     /// Records are kept in the state until no record that is on time could match them.
     ///
     /// - Parameters:
-    ///   - name: unique in the job. The stored records belong to it.
+    ///   - name: unique in the job. The stored records belong to it, so another `within` or grace
+    ///     needs another name.
     ///   - grace: a record is late if it is more than this before the latest timestamp in its partition
     ///     number of the two topics. A late record matches nothing.
     ///   - late: the topic that gets a copy of each late record; nil to drop them. It is created if it
@@ -18,11 +19,14 @@ extension StreamJob {
         within: Duration, grace: Duration, late: String?,
         matched: @escaping @Sendable (Key, Left, Right, JobContext) throws -> Void
     ) {
+        require(min(within, grace) >= .zero, "a length of the join \(name) is negative")
         let rules = JoinRules(
             name: name, keys: declare(name), within: within.wholeMilliseconds,
             grace: grace.wholeMilliseconds, late: late)
         add(
-            Clocked(name: name, lateTopic: late) { key, _, context in try rules.expire(key, context)
+            Clocked(
+                name: name, rules: Bytes(numbers: rules.within, -1, rules.grace), lateTopic: late
+            ) { key, _, context in try rules.expire(key, context)
             })
         read(left.name) { record, context in
             try rules.handle(record, side: 0, left.codecs, context) { key, value, other in

@@ -32,6 +32,8 @@ public struct StreamJob: Sendable {
     /// A window or a join: what has a stream time and timers.
     struct Clocked: Sendable {
         let name: String
+        /// Its length, its advance (0 for sessions, -1 for a join) and its grace.
+        let rules: Bytes
         let lateTopic: String?
         let expire: Expiry
     }

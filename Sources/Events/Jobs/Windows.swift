@@ -53,7 +53,8 @@ extension StreamJob {
     /// stream time is `grace` past its end, so the last windows of a quiet partition stay open.
     ///
     /// - Parameters:
-    ///   - name: unique in the job. The stored values belong to it.
+    ///   - name: unique in the job. The stored values belong to it, so another shape or grace needs
+    ///     another name.
     ///   - late: the topic that gets a copy of each record that comes after one of its windows has
     ///     closed; nil to drop them. It is created if it is missing. With sessions, a record is late if
     ///     it is more than `grace` before stream time.
@@ -68,11 +69,16 @@ extension StreamJob {
             shape.isValid,
             "the windows \(name) must advance by at least 1 ms and a thousandth of their size, "
                 + "and by at most their size")
+        require(grace >= .zero, "the grace of the windows \(name) is negative")
         let rules = WindowRules(
             name: name, keys: declare(name), codecs: Codecs(topic: name, key: key, value: value),
             shape: shape, grace: grace.wholeMilliseconds, late: late, combine: combine,
             closed: closed)
-        add(Clocked(name: name, lateTopic: late) { try rules.expire($0, due: $1, $2) })
+        let numbers = Bytes(numbers: shape.size, shape.advance ?? 0, rules.grace)
+        add(
+            Clocked(name: name, rules: numbers, lateTopic: late) {
+                try rules.expire($0, due: $1, $2)
+            })
         return JobWindows(base: rules)
     }
 }

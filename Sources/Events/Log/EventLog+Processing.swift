@@ -1,4 +1,5 @@
 internal import LogCore
+internal import Synchronization
 
 extension EventLog {
     /// Calls `handler` for each record of a topic, as the consumer `name`, with retries and dead letters.
@@ -35,9 +36,38 @@ extension EventLog {
         try await backend.read(ReadRequest(topic: topic.name, start: start, stop: stop)) { feed in
             // Few at a time, because a member that takes too long to ask again loses its partitions.
             while let records = try await feed.next(limit: 16 * concurrency) {
-                try await handling.handle(records, concurrency: concurrency)
+                let finished = Finished(of: records)
+                do {
+                    try await handling.handle(records, concurrency: concurrency, finished)
+                } catch {
+                    feed.markDone(finished.offsets)
+                    throw error
+                }
             }
         }
+    }
+}
+
+/// Which of some records are finished.
+private final class Finished: Sendable {
+    private let records: [LogRecord]
+    private let flags: Mutex<[Bool]>
+
+    init(of records: [LogRecord]) {
+        self.records = records
+        flags = Mutex(Array(repeating: false, count: records.count))
+    }
+
+    func insert(_ index: Int) { flags.withLock { $0[index] = true } }
+
+    /// For each partition, the offset up to which all are finished.
+    var offsets: [Int: Int64] {
+        var (offsets, stopped) = ([Int: Int64](), Set<Int>())
+        for (record, isFinished) in zip(records, flags.withLock { $0 }) {
+            if !isFinished { stopped.insert(record.partition) }
+            if !stopped.contains(record.partition) { offsets[record.partition] = record.offset + 1 }
+        }
+        return offsets
     }
 }
 
@@ -52,17 +82,20 @@ private struct Handling: Sendable {
     let handler: @Sendable (LogRecord) async throws -> Void
 
     /// Returns when all of the records are finished.
-    func handle(_ records: [LogRecord], concurrency: Int) async throws {
-        if concurrency == 1 {
-            for record in records { try await handle(record) }
-            return
+    func handle(_ records: [LogRecord], concurrency: Int, _ finished: Finished) async throws {
+        @Sendable func work(through lane: [Int]) async throws {
+            for index in lane {
+                try await handle(records[index])
+                finished.insert(index)
+            }
         }
-        let keyed = Dictionary(grouping: records.filter { $0.key != nil }, by: \.key)
-        let lanes = Array(keyed.values) + records.filter { $0.key == nil }.map { [$0] }
+        if concurrency == 1 { return try await work(through: Array(records.indices)) }
+        var keyed = Dictionary(grouping: records.indices) { records[$0].key }
+        let lanes = (keyed.removeValue(forKey: nil) ?? []).map { [$0] } + keyed.values
         try await withThrowingTaskGroup(of: Void.self) { group in
             for (started, lane) in lanes.enumerated() {
                 if started >= concurrency { try await group.next() }
-                group.addTask { for record in lane { try await handle(record) } }
+                group.addTask { try await work(through: lane) }
             }
             while try await group.next() != nil {}
         }

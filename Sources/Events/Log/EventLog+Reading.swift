@@ -71,7 +71,7 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
                 if let raw = reader.progress.takeOne() {
                     return Event(raw: raw, codecs: reader.codecs)
                 }
-                guard try await reader.progress.refill() else { return nil }
+                guard try await reader.progress.refill(isPaced: true) else { return nil }
             }
         }
     }
@@ -94,7 +94,7 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
                 try Task.checkCancellation()
                 let records = reader.progress.takeAll()
                 if !records.isEmpty { return EventBatch(records: records, codecs: reader.codecs) }
-                guard try await reader.progress.refill() else { return nil }
+                guard try await reader.progress.refill(isPaced: false) else { return nil }
             }
         }
     }
@@ -102,6 +102,24 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
     /// Commits every event that the loop has been given, including the current one, and waits until
     /// that is durable. In `read` it does nothing.
     public func commit() async throws { try await progress.commit() }
+}
+
+/// How many records to take at once for a loop that handles one at a time: as many as it finishes in a
+/// second. Only between takes does a feed commit, give up partitions, or show its group that it is alive.
+private struct Pace {
+    /// From here on the feed's own limit applies.
+    private static let unlimited = 4096
+
+    var began = ContinuousClock.now
+    private var count = 1
+
+    var limit: Int? { count < Self.unlimited ? count : nil }
+
+    mutating func didFinish(_ finished: Int) {
+        if finished == 0 { return }
+        let perSecond = Double(finished) / max((.now - began) / .seconds(1), 1e-6)
+        count = max(Int(min(perSecond, Double(min(8 * count, Self.unlimited)))), 1)
+    }
 }
 
 /// How far a loop has come in the records that its feed has delivered.
@@ -114,6 +132,7 @@ private final class ReadProgress: Sendable {
         var done = 0
         /// nil once the scope has ended.
         var feed: (any RecordFeed)?
+        var pace = Pace()
 
         func markDone() {
             feed?.markDone(records[..<done].reduce(into: [:]) { $0[$1.partition] = $1.offset + 1 })
@@ -146,13 +165,14 @@ private final class ReadProgress: Sendable {
     }
 
     /// Returns false at the stop point.
-    nonisolated(nonsending) func refill() async throws -> Bool {
-        let feed = try state.withLock { state in
+    nonisolated(nonsending) func refill(isPaced: Bool) async throws -> Bool {
+        let (feed, limit) = try state.withLock { state in
+            state.pace.didFinish(state.records.count)
             (state.records, state.given, state.done) = ([], 0, 0)
-            return try state.requireFeed()
+            return (try state.requireFeed(), isPaced ? state.pace.limit : nil)
         }
-        guard let records = try await feed.next(limit: nil) else { return false }
-        state.withLock { $0.records = records }
+        guard let records = try await feed.next(limit: limit) else { return false }
+        state.withLock { ($0.records, $0.pace.began) = (records, .now) }
         return true
     }
 

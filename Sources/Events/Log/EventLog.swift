@@ -37,6 +37,10 @@ public struct EventLog: Sendable {
             throw EventLogError(
                 .invalidArgument, "a topic has 1 to 100000 partitions, not \(partitions)")
         }
+        guard retention.age != .zero else {
+            throw EventLogError(
+                .invalidArgument, "\(topic.name) must keep its records for a millisecond or more")
+        }
         try await backend.ensure(
             topic.name, partitions: partitions, keeping: retention, isState: false)
     }
@@ -91,26 +95,27 @@ public struct EventLog: Sendable {
     }
 
     /// Moves a consumer that is not running, in all partitions of a topic.
+    ///
+    /// - Throws: `invalidArgument` if it is running, and `offsetOutOfRange` for an offset that one of the
+    ///   partitions does not have.
     public func reset<Key, Value>(
         _ name: String, in topic: EventTopic<Key, Value>, to position: ReadPosition
     ) async throws {
+        if case .offset(let offset) = position {
+            let starts = try await backend.offsets(of: topic.name, at: .earliest)
+            let ends = try await backend.offsets(of: topic.name, at: .latest)
+            guard zip(starts, ends).allSatisfy({ $0 <= offset && offset <= $1 }) else {
+                throw EventLogError(
+                    .offsetOutOfRange, "a partition of \(topic.name) has no offset \(offset)")
+            }
+        }
         let offsets = try await backend.offsets(of: topic.name, at: position)
         try await backend.setPositions(of: try Self.checked(name), in: topic.name, to: offsets)
     }
 
     /// A name must fit a cursor, a group and a part of a topic's name alike.
     static func checked(_ name: String) throws -> String {
-        let isPlain = name.allSatisfy {
-            $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
-        }
-        guard isPlain, (1...200).contains(name.count), name != ".", name != "..",
-            !name.hasPrefix("__")
-        else {
-            throw EventLogError(
-                .invalidArgument,
-                "the name \"\(name)\" must have 1 to 200 of the characters a-z A-Z 0-9 . _ - "
-                    + "and not begin with __")
-        }
+        if let error = EventLogError(checking: name, limit: 200) { throw error }
         return name
     }
 

@@ -47,6 +47,9 @@ final class PartitionState {
         cachedBytes += growth
     }
 
+    /// Counts a change that will be made before the next `takeChanges`.
+    func expectChange(ofBytes count: Int) { changedBytes += count }
+
     /// A record for each key that has changed, except those that came and went since the last call.
     func takeChanges() -> [NewRecord] {
         defer { (changed, changedBytes) = ([], 0) }

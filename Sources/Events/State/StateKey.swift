@@ -14,7 +14,7 @@ struct StateKey: Sendable {
         case joinRange = 4
         /// With twice the record's number, plus its side: its time and value.
         case joinRecord = 5
-        /// The stream time, the number of timer pages, and the page that is being filled.
+        /// The stream time, the number of timer pages, the page that is being filled, and the rules.
         case clock = 6
         /// With the page's number: times and keys, earliest first.
         case timerPage = 7

@@ -23,7 +23,7 @@ struct StateLogs: Sendable {
     private let temporaryPath: String?
 
     init(job: String, partitions: Int, in log: EventLog) async throws {
-        (topic, backend) = ("\(job)-state", log.backend)
+        (topic, backend) = (Self.topic(of: job), log.backend)
         try await backend.ensure(
             topic, partitions: partitions, keeping: .newestPerKey, isState: true)
         let facts = try await backend.describe(topic)
@@ -33,10 +33,19 @@ struct StateLogs: Sendable {
                 "the inputs of the job \(job) have \(partitions) partitions, and its state \(topic) "
                     + "has \(facts.partitions); give the job a new name to start again")
         }
+        guard try await !backend.deletesRecords(topic) else {
+            throw EventLogError(
+                .invalidArgument,
+                "the job \(job) would lose its state in \(topic), which deletes old records; compact "
+                    + "that topic instead, or give the job another name")
+        }
         topicID = facts.id
         if let own = backend.store {
             (store, temporaryPath) = (own, nil)
             return
+        }
+        guard log.stateDirectory != "" else {
+            throw EventLogError(.invalidArgument, "stateDirectory must be a path, or nil")
         }
         let parent = PosixProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let path =
@@ -44,6 +53,17 @@ struct StateLogs: Sendable {
             ?? "\(parent)/apus-state-\(UUID128.random(PosixRandom()))"
         temporaryPath = log.stateDirectory == nil ? path : nil
         do { store = try await LogStore.open(path) } catch { throw EventLogError.wrapping(error) }
+    }
+
+    static func topic(of job: String) -> String { "\(job)-state" }
+
+    /// Throws if the program uses the state's topic for something else.
+    static func requireAbsent(of job: String, from topics: [String]) throws {
+        guard topics.contains(topic(of: job)) else { return }
+        throw EventLogError(
+            .invalidArgument,
+            "the job \(job) keeps its state in \(topic(of: job)), so it cannot read or write that "
+                + "topic; give the job another name")
     }
 
     private var isCopy: Bool { backend.store == nil }

@@ -18,6 +18,7 @@ final class Timers {
 
     private let state: PartitionState
     private let keys: StateKey
+    private let rules: Bytes
     /// The latest event time so far.
     private(set) var now: Int64 = 0
     private var isChanged = false
@@ -31,12 +32,20 @@ final class Timers {
     /// The pages that have changed since `save`, each sorted by time.
     private var open: [Int: [Timer]] = [:]
 
-    init(_ keys: StateKey, in state: PartitionState) throws {
-        (self.keys, self.state) = (keys, state)
+    /// - Parameter rules: whatever decides when keys are due. Under other rules a window that has closed
+    ///   could open again, so the stored ones must be the same.
+    init(_ name: String, rules: Bytes, in state: PartitionState) throws {
+        (keys, self.rules, self.state) = (StateKey(name: name), rules, state)
         var count: Int64 = 1
         if var clock = try state.get(keys(.clock)).map({ ByteReader($0) }) {
             (now, count) = (try clock.readInt64().asEventTime, try clock.readInt64())
             filling = Int(clamping: try clock.readInt64())
+            guard try clock.readBytes(count: clock.remaining) == rules else {
+                throw EventLogError(
+                    .invalidArgument,
+                    "the state of \(name) was made with another shape, length or grace; go back to "
+                        + "those, or give it or the job a new name")
+            }
         }
         guard count <= Int32.max, filling >= 0, filling < count else {
             throw EventLogError(.decodingFailed, "the timers of a job's state are damaged")
@@ -69,6 +78,7 @@ final class Timers {
         timers.insert(Timer(time: time, key: key), at: place)
         (open[filling], isChanged) = (timers, true)
         fillingBytes += key.count
+        state.expectChange(ofBytes: 12 + key.count)
         setFirstTime(of: filling, to: timers[0].time)
     }
 
@@ -93,7 +103,7 @@ final class Timers {
     /// Puts its changes into the state.
     func save() throws {
         for (number, timers) in open {
-            var writer = ByteWriter(capacity: timers.reduce(0) { $0 + 12 + $1.key.count })
+            var writer = ByteWriter(capacity: Self.size(of: timers))
             for timer in timers {
                 writer.write(timer.time)
                 writer.write(bytes: timer.key, compact: false)
@@ -104,7 +114,8 @@ final class Timers {
         open = [:]
         guard isChanged else { return }
         try state.set(
-            keys(.clock), to: Bytes(numbers: now, Int64(firstTimes.count), Int64(filling)))
+            keys(.clock),
+            to: Bytes(numbers: now, Int64(firstTimes.count), Int64(filling), rest: rules))
         isChanged = false
     }
 
@@ -117,7 +128,15 @@ final class Timers {
     }
 
     private func take(_ number: Int) throws -> [Timer] {
-        try open.removeValue(forKey: number) ?? load(number)
+        if let timers = open.removeValue(forKey: number) { return timers }
+        let timers = try load(number)
+        // `save` writes the whole page, however little of it changes.
+        state.expectChange(ofBytes: Self.size(of: timers))
+        return timers
+    }
+
+    private static func size(of timers: [Timer]) -> Int {
+        timers.reduce(0) { $0 + 12 + $1.key.count }
     }
 
     private func load(_ number: Int) throws -> [Timer] {

@@ -56,3 +56,24 @@ public struct EventLogError: Error, CustomStringConvertible {
         isOutcomeUnknown ? "\(message); the outcome is unknown" : message
     }
 }
+
+extension EventLogError {
+    /// For a name that a store or a cluster would refuse, or keeps for itself; nil for a good one.
+    package init?(checking name: String, limit: Int = 249) {
+        let isPlain = name.utf8.allSatisfy {
+            switch Unicode.Scalar($0) {
+            case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "-": true
+            default: false
+            }
+        }
+        if isPlain, (1...limit).contains(name.utf8.count), name != ".", name != "..",
+            !name.hasPrefix("__")
+        {
+            return nil
+        }
+        self.init(
+            .invalidArgument,
+            "the name \"\(name.prefix(300))\" must have 1 to \(limit) of the characters "
+                + "a-z A-Z 0-9 . _ - and not begin with __")
+    }
+}

@@ -19,11 +19,15 @@ public struct EventOutput: Sendable {
     /// Adds a record. Records with the same key go to the same partition, and keep their order.
     ///
     /// - Parameter timestamp: milliseconds since 1970, or nil for now.
-    /// - Throws: `encodingFailed`.
+    /// - Throws: `encodingFailed`, or `invalidArgument` for a negative timestamp.
     public mutating func append<Key, Value>(
         _ value: Value, key: Key? = nil, to topic: EventTopic<Key, Value>,
         headers: [LogHeader] = [], timestamp: Int64? = nil
     ) throws {
+        if let timestamp, timestamp < 0 {
+            throw EventLogError(
+                .invalidArgument, "a record for \(topic.name) has the negative time \(timestamp)")
+        }
         if !isKnownUniquelyReferenced(&arena) { arena = Arena() }
         let codecs = topic.codecs
         var record = NewRecord(nil, headers: headers, timestamp: timestamp)

@@ -27,9 +27,9 @@ public struct Retention: Sendable, Hashable {
     /// At least the newest record of each key. A record without a value deletes its key.
     public static let newestPerKey = Retention(age: nil, isCompacted: true)
 
-    /// At least those whose timestamps are at most this old.
+    /// At least those whose timestamps are at most this old. It must be a millisecond or more.
     public static func last(_ age: Duration) -> Retention {
-        Retention(age: age, isCompacted: false)
+        Retention(age: .milliseconds(age.wholeMilliseconds), isCompacted: false)
     }
 }
 

@@ -28,6 +28,9 @@ public final class Node: Sendable {
         /// How long `createTopic`, `partition` and `append` wait for other nodes.
         public var timeout: Duration = .seconds(30)
 
+        /// The settings of the node's companion, whose type this module does not know.
+        package var companion: (any Sendable)?
+
         /// The defaults.
         public init() {}
     }
@@ -40,14 +43,18 @@ public final class Node: Sendable {
     /// It is empty for a controller without a broker.
     public let bootstrapServers: String
 
+    /// The `security.protocol` of that listener; nil without one.
+    package let securityProtocol: String?
+    package let options: Options
     let calls: BrokerCalls
     let companion = Companion()
     /// `Options.timeout`
     let timeoutMilliseconds: Int32
     private let thread: NodeThread
 
-    private init(_ thread: NodeThread, _ identity: NodeThread.Identity, timeout: Duration) {
-        self.thread = thread
+    private init(_ thread: NodeThread, _ identity: NodeThread.Identity, options: Options) {
+        (self.thread, self.options, securityProtocol) = (thread, options, identity.securityProtocol)
+        let timeout = options.timeout
         calls = thread.calls
         (id, clusterID, bootstrapServers) = (identity.id, identity.clusterID, identity.address)
         timeoutMilliseconds = Int32(min(max(timeout / .milliseconds(1), 0), Double(Int32.max)))
@@ -85,7 +92,7 @@ public final class Node: Sendable {
     ) async throws -> Node {
         let thread = NodeThread(keeping: directory)
         let identity = try await thread.start(settings, options)
-        return Node(thread, identity, timeout: options.timeout)
+        return Node(thread, identity, options: options)
     }
 
     /// Whether the node serves: false once it has begun to stop.

@@ -1,5 +1,6 @@
 internal import ApusLogEngine
 internal import ApusPrimitives
+internal import ApusSecurity
 internal import ApusSettings
 internal import LogCore
 
@@ -14,6 +15,8 @@ final class NodeThread: Sendable {
         let id: Int
         let clusterID: String
         let address: String
+        /// The name of the `security.protocol` at that address.
+        let securityProtocol: String?
     }
 
     private struct State {
@@ -111,7 +114,10 @@ final class NodeThread: Sendable {
         started(
             Identity(
                 id: Int(node.nodeID.rawValue), clusterID: node.clusterID,
-                address: advertised?.address ?? ""))
+                address: advertised?.address ?? "",
+                securityProtocol: advertised.map {
+                    configuration.addresses.securityProtocol(of: $0.name).name
+                }))
         wakeUp.sleep()
         calls.close(state.withLock { $0.failure } ?? NodeError(.stopped, "the node was stopped"))
         return node.stop()
