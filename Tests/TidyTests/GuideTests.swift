@@ -35,6 +35,8 @@ struct GuideTests {
             "Sources/Server/ApusServer.docc/ApusServer.md",
             "Sources/JSON/ApusJSON.docc/ApusJSON.md",
             "Sources/Events/ApusEvents.docc/ApusEvents.md",
+            "Sources/EventsClient/ApusEventsClient.docc/ApusEventsClient.md",
+            "Sources/EventsNode/ApusEventsNode.docc/ApusEventsNode.md",
         ])
     func snippets(path: String) throws {
         let snippets = Self.snippets(in: try #require(SourceTree.text(path)))
