@@ -20,7 +20,9 @@ final class JobRunner: Worker, @unchecked Sendable {
     /// In the order of the job's inputs.
     private let facts: [TopicFacts]
     private let logs: StateLogs?
-    private let thread = DiskQueue(width: 1)
+    /// One real thread, which a queue of Dispatch is not. Each thread has its own arena in malloc, and
+    /// each arena would keep the memory of a whole cache.
+    private let thread = BackgroundThreads()
     private let context: JobContext
     private var shares: [Int: JobShare] = [:]
     private var began = ContinuousClock.now
@@ -75,7 +77,16 @@ final class JobRunner: Worker, @unchecked Sendable {
     private nonisolated(nonsending) func onThread<Success: Sendable>(
         _ body: @escaping @Sendable (JobRunner) throws -> Success
     ) async throws -> Success {
-        do { return try await thread.run { try body(self) } } catch let error as DecodeError {
+        do {
+            return try await withCheckedThrowingContinuation { caller in
+                // This lane has one thread, at normal priority.
+                let isTaken = thread.submit(to: .publication) {
+                    caller.resume(with: Result { try body(self) })
+                }
+                if isTaken { return }
+                caller.resume(throwing: EventLogError(.failed, "\(job.name) cannot start a thread"))
+            }
+        } catch let error as DecodeError {
             throw EventLogError(
                 .decodingFailed, "the state of the job \(job.name) is damaged: \(error)")
         }
