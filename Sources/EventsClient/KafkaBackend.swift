@@ -112,22 +112,20 @@ package struct KafkaBackend: EventBackend {
     package func append(_ output: EventOutput) async throws {
         let session = try session
         for part in output.parts { try await session.require(part.topic) }
-        var deliveries: [Delivery] = []
-        let count = output.parts.reduce(0) { $0 + $1.records.count }
-        deliveries.reserveCapacity(count)
+        var sending = try await translating { try BulkSend(session.kafka) }
         do {
             for part in output.parts {
                 for record in part.records {
-                    deliveries.append(
-                        try await session.kafka.submit(ProducerRecord(record, of: part)))
+                    try await sending.add(ProducerRecord(record, of: part))
                 }
             }
-            for delivery in deliveries { _ = try await delivery.receipt() }
+            try await sending.wait()
         } catch {
             guard var error = EventLogError.translating(error) as? EventLogError else {
                 throw error
             }
-            if count > 1, !deliveries.isEmpty { error.isOutcomeUnknown = true }
+            let count = output.parts.reduce(0) { $0 + $1.records.count }
+            if count > 1, !sending.isEmpty { error.isOutcomeUnknown = true }
             throw error
         }
     }

@@ -240,4 +240,23 @@ extension LogTests {
         let expected = both.map { Row("k\($0 % 7)", $0 / 7, at: $0) }.sorted()
         #expect(try await log.rows(counting.output) == expected)
     }
+
+    @Test("an append fails if one record in its middle is too large")
+    func splitBatch() async throws {
+        let rig = try Rig(.client)
+        let topic = raw(rig.name("a"))
+        try await rig.kafka?.admin.createTopic(topic.name, settings: ["max.message.bytes": "2000"])
+        func append(largest: Int) async throws {
+            try await rig.log.append { output in
+                for size in [900, 900, 900, largest, 900, 900] {
+                    let value = RecordBytes([UInt8](repeating: 0, count: size))
+                    try output.append(value, key: "k", to: topic)
+                }
+            }
+        }
+        try await append(largest: 900)
+        #expect(try await rig.log.lag(of: "nobody", in: topic) == 6)
+        let error = await expect(.tooLarge) { try await append(largest: 3000) }
+        #expect(error?.isOutcomeUnknown == true)
+    }
 }

@@ -25,11 +25,6 @@ extension Kafka {
         }
     }
 
-    /// Like `enqueue`, for a caller that asks for the receipt itself: `flush` does not throw a failure.
-    package nonisolated(nonsending) func submit(_ record: ProducerRecord) async throws -> Delivery {
-        try await producer().submit(record, .awaited)
-    }
-
     /// Keeps this client's producers from creating the topic again once it has been deleted.
     package func neverCreate(_ topic: String) {
         cluster.neverCreated.withLock { _ = $0.insert(topic) }
@@ -44,6 +39,22 @@ extension Kafka {
     package func report(_ kind: KafkaEvent.Kind, _ message: String) {
         cluster.events.post(kind, .warning, message)
     }
+}
+
+/// Sends records, and then waits for all of them. `flush` does not throw their failures.
+package struct BulkSend {
+    private let producer: Producer
+    private var deliveries = DeliveryRuns()
+
+    package init(_ kafka: Kafka) throws { producer = try kafka.producer() }
+
+    package var isEmpty: Bool { deliveries.isEmpty }
+
+    package nonisolated(nonsending) mutating func add(_ record: ProducerRecord) async throws {
+        deliveries.append(try await producer.submit(record, .awaited))
+    }
+
+    package nonisolated(nonsending) func wait() async throws { try await deliveries.wait() }
 }
 
 extension KafkaError {
@@ -72,10 +83,14 @@ extension ConsumerBatch {
         var rest = records[...]
         while let batch = rest.first?.batch {
             let (partition, content) = (KafkaPartition(batch.partition), batch.records.content)
-            if runs.last?.partition != partition { runs.append((partition, [])) }
             let run = rest.prefix { $0.batch === batch }
             let number = Int(partition.partition)
-            runs[runs.count - 1].records += run.map { convert($0.place, content, number) }
+            let converted = run.map { convert($0.place, content, number) }
+            if runs.last?.partition == partition {
+                runs[runs.count - 1].records += converted
+            } else {
+                runs.append((partition, converted))
+            }
             rest = rest.dropFirst(run.count)
         }
         return runs

@@ -19,8 +19,8 @@ public typealias DeliveryCallback = @Sendable (Result<RecordReceipt, KafkaError>
 
 /// A record that the client has taken. It is delivered whether or not you keep this.
 public struct Delivery: Sendable {
-    private let outcome: BatchOutcome
-    private let index: Int
+    fileprivate let outcome: BatchOutcome
+    fileprivate let index: Int
     private let timestamp: Timestamp
 
     init(_ outcome: BatchOutcome, index: Int, timestamp: Timestamp) {
@@ -37,16 +37,42 @@ public struct Delivery: Sendable {
     /// - Throws: a `KafkaError` whose `isOutcomeUnknown` says whether the record may be in the log.
     ///   Cancellation ends the wait with such an error of the kind `cancelled`; delivery goes on.
     public func receipt() async throws -> RecordReceipt {
-        while true {
-            let (part, change) = outcome.part(containing: index)
-            if let part {
-                let place = index - part.records.lowerBound
-                return try part.result.get().receipt(at: place, timestamp, in: outcome.partition)
-            }
-            do { try await change?.value } catch {
-                throw KafkaError(
-                    .cancelled, "cancelled while a record for \(outcome.partition) was on its way",
-                    isOutcomeUnknown: true)
+        let part = try await outcome.waitForPart(containing: index)
+        let place = index - part.records.lowerBound
+        return try part.result.get().receipt(at: place, timestamp, in: outcome.partition)
+    }
+}
+
+/// Many deliveries, as runs of records that follow each other in a batch.
+struct DeliveryRuns {
+    private var runs: [(outcome: BatchOutcome, records: Range<Int>)] = []
+    /// By partition number: the place of its latest run, or -1.
+    private var latest: [Int] = []
+
+    var isEmpty: Bool { runs.isEmpty }
+
+    mutating func append(_ delivery: Delivery) {
+        let number = Int(delivery.partition)
+        if number >= latest.count { latest += repeatElement(-1, count: number + 1 - latest.count) }
+        let (place, end) = (latest[number], delivery.index + 1)
+        if place >= 0, runs[place].outcome === delivery.outcome,
+            runs[place].records.upperBound == delivery.index
+        {
+            runs[place].records = runs[place].records.lowerBound..<end
+        } else {
+            latest[number] = runs.count
+            runs.append((delivery.outcome, delivery.index..<end))
+        }
+    }
+
+    /// Returns when all are delivered, or throws as `Delivery.receipt` does.
+    nonisolated(nonsending) func wait() async throws {
+        for (outcome, records) in runs {
+            var next = records.lowerBound
+            while next < records.upperBound {
+                let part = try await outcome.waitForPart(containing: next)
+                _ = try part.result.get()
+                next = part.records.upperBound
             }
         }
     }
@@ -96,6 +122,18 @@ final class BatchOutcome: Sendable {
             }
             state.change = state.change ?? Promise()
             return (nil, state.change)
+        }
+    }
+
+    nonisolated(nonsending) func waitForPart(containing index: Int) async throws -> Part {
+        while true {
+            let (part, change) = part(containing: index)
+            if let part { return part }
+            do { try await change?.value } catch {
+                throw KafkaError(
+                    .cancelled, "cancelled while a record for \(partition) was on its way",
+                    isOutcomeUnknown: true)
+            }
         }
     }
 

@@ -52,20 +52,22 @@ extension EventLog {
 ///
 /// Once its task is cancelled, the loop gets no further event and throws `CancellationError`.
 public struct EventReader<Key, Value>: AsyncSequence, Sendable {
-    fileprivate let progress: ReadProgress
-    fileprivate let codecs: Codecs<Key, Value>
+    @usableFromInline let progress: ReadProgress
+    @usableFromInline let codecs: Codecs<Key, Value>
 
     /// Begins a loop.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(reader: self) }
 
     /// The iterator of an `EventReader`.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        fileprivate let reader: EventReader
+        @usableFromInline let reader: EventReader
 
         /// Waits for the next event; nil at the stop point.
-        public mutating func next(isolation actor: isolated (any Actor)?) async throws -> Event<
-            Key, Value
-        >? {
+        @inlinable public mutating func next(isolation actor: isolated (any Actor)?) async throws
+            -> Event<
+                Key, Value
+            >?
+        {
             while true {
                 try Task.checkCancellation()
                 if let raw = reader.progress.takeOne() {
@@ -125,7 +127,7 @@ private struct Pace {
 /// How far a loop has come in the records that its feed has delivered.
 ///
 /// Invariant: `done <= given <= records.count`.
-private final class ReadProgress: Sendable {
+@usableFromInline final class ReadProgress: Sendable {
     private struct State {
         var records: [LogRecord] = []
         var given = 0
@@ -148,7 +150,7 @@ private final class ReadProgress: Sendable {
 
     init(_ feed: any RecordFeed) { state = Mutex(State(feed: feed)) }
 
-    func takeOne() -> LogRecord? {
+    @usableFromInline func takeOne() -> LogRecord? {
         state.withLock { state in
             state.done = state.given
             if state.given == state.records.count { return nil }
@@ -165,7 +167,7 @@ private final class ReadProgress: Sendable {
     }
 
     /// Returns false at the stop point.
-    nonisolated(nonsending) func refill(isPaced: Bool) async throws -> Bool {
+    @usableFromInline nonisolated(nonsending) func refill(isPaced: Bool) async throws -> Bool {
         let (feed, limit) = try state.withLock { state in
             state.pace.didFinish(state.records.count)
             (state.records, state.given, state.done) = ([], 0, 0)

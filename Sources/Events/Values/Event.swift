@@ -7,7 +7,12 @@ public import LogCore
 public struct Event<Key, Value>: Sendable {
     /// The record with its bytes and headers.
     public let raw: LogRecord
-    let codecs: Codecs<Key, Value>
+    @usableFromInline let codecs: Codecs<Key, Value>
+
+    @inlinable init(raw: LogRecord, codecs: Codecs<Key, Value>) {
+        self.raw = raw
+        self.codecs = codecs
+    }
 
     /// The key, decoded on each access. Throws `decodingFailed`, after which a loop can go on.
     public var key: Key { get throws { try codecs.key(of: raw) } }

@@ -45,7 +45,7 @@ public struct StopPoint: Sendable, Hashable {
 
 /// Encodes and decodes for one topic, with errors that say where. A class, so that an event holds
 /// one reference.
-final class Codecs<Key, Value>: Sendable {
+@usableFromInline final class Codecs<Key, Value>: Sendable {
     let topic: String
     let key: RecordCodec<Key>
     let value: RecordCodec<Value>
