@@ -11,6 +11,10 @@ internal import ApusWireProtocol
 /// One request is under way at a time, which the leader holds until it has news. It names what has changed since
 /// the last one (`LeaderSession`). A second one follows if something cannot wait for the first response.
 ///
+/// A partition with `acknowledge.after.flush` is fetched again only once its records are on disk. While all records
+/// that arrive are of such partitions, the next request waits briefly for their sync. It then confirms them all, and
+/// the session keeps them.
+///
 /// A late response does no harm: a partition takes records only in the generation that they were requested
 /// in, and only at its log's end.
 final class ReplicaFetcher {
@@ -54,6 +58,10 @@ final class ReplicaFetcher {
     private static let requestMilliseconds: Int64 = 30_000
     /// Between two requests for the leader's log start of a paused partition.
     private static let startCheckMilliseconds: Int64 = 5000
+    /// The longest that a request waits for flushes.
+    private static let flushWaitMilliseconds: Int64 = 10
+    /// No request waits for flushes for this long after records that need none.
+    private static let unflushedMilliseconds: Int64 = 1000
     private static let (latest, earliest): (Int64, Int64) = (-1, -2)
     private static let sessionErrors = [
         ErrorCode.fetchSessionIdNotFound, .invalidFetchSessionEpoch, .fetchSessionTopicIdError,
@@ -78,6 +86,14 @@ final class ReplicaFetcher {
     /// The address at which the session was started.
     private var sessionAddress: Endpoint?
     private var requestsInFlight = 0
+    /// News could not be sent, because too many requests were under way.
+    private var isFetchOwed = false
+    /// Flushes that have not called back yet.
+    private var flushCount = 0
+    /// Until when the next request waits for them.
+    private var flushWaitEnd = MonotonicTime(nanoseconds: .min)
+    /// When records that need no flush last arrived.
+    private var lastUnflushed: MonotonicTime?
     private var responseCount = 0
     private var linkBackoff = Backoff(delays)
 
@@ -148,9 +164,10 @@ final class ReplicaFetcher {
     /// Tells the leader what is new, even if it holds a request.
     private func fetchSoon() {
         endDelays()
+        if flushCount > 0, now < flushWaitEnd { return fetchSoon(at: flushWaitEnd) }
         if requestsInFlight == 0 { return fetch() }
         if !session.hasNews { return }
-        if requestsInFlight == 1, session.isOpen { fetch() }
+        if requestsInFlight == 1, session.isOpen { fetch() } else { isFetchOwed = true }
         if linkCheck.isSet { return }
         // A cable that was cut gives no error, so the connection is closed if no response comes soon.
         linkCheck.set(after: 2 * Int64(Self.maxWait)) { [self, count = responseCount] in
@@ -159,6 +176,7 @@ final class ReplicaFetcher {
     }
 
     private func fetch() {
+        isFetchOwed = false
         if followed.isEmpty { return session.reset() }
         guard let link = currentLink() else { return retryLink() }
         let next = session.nextRequest(all: followed.keys) { [self] in position(of: $0) }
@@ -181,7 +199,8 @@ final class ReplicaFetcher {
                     return retryLink()
                 }
                 endDelays()
-                if requestsInFlight == 0 { fetch() }
+                // The leader may hold the other request, and records would wait for its end.
+                if requestsInFlight == 0 || isFetchOwed { fetchSoon() }
             })
     }
 
@@ -263,6 +282,7 @@ final class ReplicaFetcher {
             return false
         }
         session.answered(request, with: response)
+        let wasFlushing = flushCount > 0
         for topic in response.responses {
             let name =
                 topic.topic.isEmpty ? (try? view.now.topicName(topic.topicId)) ?? "" : topic.topic
@@ -280,6 +300,11 @@ final class ReplicaFetcher {
                 case .full, .late, .none: continue
                 }
             }
+        }
+        if !wasFlushing, flushCount > 0,
+            lastUnflushed.map({ now.milliseconds(since: $0) > Self.unflushedMilliseconds }) ?? true
+        {
+            flushWaitEnd = now.adding(milliseconds: Self.flushWaitMilliseconds)
         }
         return true
     }
@@ -337,8 +362,9 @@ final class ReplicaFetcher {
                 inBackground(one) { () throws(Refusal) in try partition.flushCopies() }
             } else if partition.mustFlushCopies {
                 flush(one, thenDelayUntil: throttleEnd)
-            } else if let throttleEnd {
-                delay(one, until: throttleEnd)
+            } else {
+                lastUnflushed = now
+                if let throttleEnd { delay(one, until: throttleEnd) }
             }
         } catch {
             // Some of the records may have been appended before the error.
@@ -418,8 +444,13 @@ final class ReplicaFetcher {
     /// Fetches again once the log is on disk: the leader takes everything below the fetch offset to be.
     private func flush(_ one: Followed, thenDelayUntil end: MonotonicTime? = nil) {
         (one.phase, one.mustFlush) = (.busy, false)
+        flushCount += 1
         one.partition.whenFlushed(
-            one.scope.callback { [self] in resume(one, after: $0, delayUntil: end) })
+            scope.callback { [self] error in
+                flushCount -= 1
+                guard followed[one.id] === one else { return fetchSoon() }
+                resume(one, after: error, delayUntil: end)
+            })
     }
 
     private func resume(

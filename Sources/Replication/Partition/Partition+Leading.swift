@@ -144,6 +144,8 @@ extension Partition {
             whenOnDisk(result, body)
         }
         let end = result.lastOffset.advanced(by: 1)
+        // The leader syncs while its followers do. `whenOnDisk` learns the result.
+        if result.isFlushDue { currentLog.commit(upTo: end) { _ in } }
         let (isDecided, refusal) = withState { state -> (Bool, Refusal?) in
             // In a later epoch, other records may have the same offsets.
             guard state.machine.isLeading, let role = state.machine.role,
