@@ -347,6 +347,8 @@ struct BackupTests {
         files.removeTree(copy)
         try TemporaryDirectory.copy(scene.path, to: copy)
         files.removeTree(copy + "/" + copiedFirst)
+        // The journal would fill in what is missing, but a copy may catch it empty.
+        files.removeTree(copy + "/apus-journal")
         try files.rename(early, to: copy + "/" + copiedFirst)
         let first = try LogStore.open(copy, world: scene.world).recovery.findings.first
         #expect(first?.isDamage == true && first?.description.contains(finding) == true)

@@ -40,7 +40,7 @@ private final class Outcomes: Sendable {
     }
 }
 
-/// Several logs in one directory.
+/// Several logs in one directory that has no journal, so each round syncs their segments.
 private struct Logs {
     let scene: Scene
     let directory: LogDirectory
@@ -59,7 +59,7 @@ private struct Logs {
                 background: background, log: world.log)
         }
         let directory = try LogDirectory.open(
-            scene.path, world: world, defaults: scene.configuration)
+            scene.path, world: world, defaults: scene.configuration, journalBytes: 0)
         var logs: [Log] = []
         for number in 0..<count {
             let log = try directory.createLog(

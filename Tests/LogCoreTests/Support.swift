@@ -248,7 +248,7 @@ final class Faults: Sendable {
         var changesLeft: Int?
         /// The file system can be synced as a whole.
         var hasVolume = false
-        /// The next sync of a `.log` file stops here until it is let through.
+        /// The next sync of a `.log` file or a journal stops here until it is let through.
         var gate: SyncGate?
         /// Called with its path before a file or directory is synced, renamed or removed.
         var onDiskWait: (@Sendable (String) -> Void)?
@@ -416,7 +416,7 @@ final class FaultyFile: File {
     func releaseReserved() { inner.releaseReserved() }
     func synchronize() throws(FileError) {
         faults.syncs.add(1, ordering: .relaxed)
-        if path.hasSuffix(".log") {
+        if path.hasSuffix(".log") || path.hasSuffix(JournalFile.path(in: "")) {
             let gate = faults.plan.withLock { plan in
                 defer { plan.gate = nil }
                 return plan.gate

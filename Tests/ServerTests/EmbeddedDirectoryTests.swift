@@ -88,6 +88,8 @@ struct EmbeddedDirectoryTests {
             let isLost = isPartLost && path == logs[1]
             try file.truncate(to: isLost ? size : try file.size() - Self.markerSize)
         }
+        // The lost part was not synced, so no journal has it either.
+        if isPartLost { removeTree("\(directory)/apus-journal") }
         try fixture.restart(with: ["log.dirs=\(directory)"])
         let client = try fixture.connect()
         for partition in 0..<2 as Range<Int32> {

@@ -127,6 +127,7 @@ struct BackupDirectory {
     /// Returns the manifest of a backup that has been opened as a store, as the files are now. Returns
     /// nil if the store has changed any records.
     func reclaim(_ opened: BackupManifest) throws(FileError) -> BackupManifest? {
+        guard try files.attributes(JournalFile.path(in: path)) == nil else { return nil }
         var manifest = opened
         manifest.state = .complete
         for (name, entry) in opened.entries.sorted(by: { $0.key < $1.key }) {

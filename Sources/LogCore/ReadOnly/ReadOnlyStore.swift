@@ -69,7 +69,7 @@ public final class ReadOnlyStore: Sendable {
         } catch {
             throw LogStoreError(error)
         }
-        return ReadOnlyStore(path, options, files)
+        return ReadOnlyStore(path, options, JournaledFiles(files))
     }
 
     /// The topics that the store has now, by name, without those whose names begin with `__`.

@@ -51,6 +51,8 @@ package struct LogCleaner {
             return try CleaningRound(
                 log, &contents, configuration, range, lastBatches, resources, now: now)
         }
+        // The round's segments are closed, and a truncation that reopens one ends the round.
+        try log.releaseJournal(below: range.end)
         let all = round.bytesToRead
         log.cleaning.withLock { $0.state = .running(CleaningProgress(bytesInAll: all)) }
         let report: CleaningReport

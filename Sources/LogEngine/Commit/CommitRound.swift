@@ -69,12 +69,22 @@ struct CommitRound {
         }
     }
 
+    /// Offers the plans' tails to the journal. Those that it takes have nothing left to sync.
+    mutating func writeTails(to journal: Journal) {
+        let offered = parts.indices.filter { parts[$0].error == nil && parts[$0].plan?.tail != nil }
+        let tails = offered.compactMap { index in
+            parts[index].plan?.tail.map { (parts[index].log, $0) }
+        }
+        // After an error the directory is offline, so `conclude` fails every log.
+        for number in (try? journal.append(tails)) ?? [] { parts[offered[number]].plan?.files = [] }
+    }
+
     /// The number of files and directories to sync.
     var syncCount: Int { parts.reduce(0) { $0 + ($1.plan?.syncCount ?? 0) } }
 
     /// Syncs the planned files. It stops once the directory is offline.
     mutating func synchronize(_ syncs: SharedSyncs, isWhole: Bool) {
-        let planned = parts.indices.filter { parts[$0].plan != nil }
+        let planned = parts.indices.filter { parts[$0].plan?.syncCount ?? 0 > 0 }
         run(planned, files: syncCount, syncs, isWhole: isWhole) { (part) throws(LogError) in
             do throws(FileError) {
                 try part.plan?.synchronize(part.log.context.world.files)

@@ -8,8 +8,13 @@ struct FlushPlan: Sendable {
     /// Nothing is left for another plan.
     let isWhole: Bool
     let truncationCount: Int
-    let files: [any File]
+    /// Empty once the journal has made `tail` durable.
+    var files: [any File]
     let directory: String?
+    /// Where `end` is in the active segment; nil if the plan stops before it, or during a truncation.
+    var place: FlushedPlace?
+    /// Set if these bytes are all that the plan has to make durable.
+    var tail: SegmentTail?
 
     /// The number of syncs that `synchronize` makes.
     var syncCount: Int { files.count + (syncsNames ? 1 : 0) }
@@ -22,6 +27,24 @@ struct FlushPlan: Sendable {
         for file in files { try file.synchronize() }
         if let directory { try system.synchronizeDirectory(directory) }
     }
+}
+
+/// The end of a log at the time of a flush.
+struct FlushedPlace: Sendable, Equatable {
+    let offset: Offset
+    /// The base offset of the active segment.
+    let segment: Offset
+    let position: Int
+    /// How often the log had been truncated, or a failed write undone.
+    let cutCount: Int
+}
+
+/// The batches at the end of an active segment that are not durable yet.
+struct SegmentTail: Sendable {
+    let segment: JournalFile.SegmentID
+    let file: any File
+    let range: Range<Int>
+    let truncationCount: Int
 }
 
 /// How far a log is on disk, after a round.

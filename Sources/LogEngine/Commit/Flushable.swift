@@ -12,6 +12,9 @@ protocol Flushable: AnyObject, Sendable {
     func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan?
     func stageEpochs() throws(LogError) -> (any File)?
     func installEpochs(isNameSynced: Bool) throws(LogError)
+    /// Returns false if the segment may be about to change in another way than by an append. After true,
+    /// such a change waits for `Journal.release`.
+    func admitToJournal(_ tail: SegmentTail) -> Bool
     /// The plan's files are synced, but their directory is not.
     func noteUnsyncedNames()
     func finish(_ plan: FlushPlan?) throws(LogError) -> CommitProgress

@@ -4,7 +4,8 @@ internal import ApusPrimitives
 ///
 /// Writers that arrive during a sync share the next one. A round covers every log that has a waiter:
 /// 1. It collects each log's unsynced files, under that log's lock.
-/// 2. With no lock held, it writes the leader epochs and syncs, file by file or as one file system.
+/// 2. With no lock held, it writes the leader epochs and syncs: the `Journal` for logs that have only
+///    grown a little, and the others file by file or as one file system.
 /// 3. It raises the recovery points, and resolves the waiters.
 ///
 /// A waiter succeeds only once its log's recovery point has reached its target. A failed sync is never
@@ -14,9 +15,11 @@ internal import ApusPrimitives
 /// A waiting thread runs the round itself unless another one is running it (`CommitRounds`). So a
 /// program with one thread never sleeps here. A completion must not wait for a sync.
 ///
-/// The metadata log has its own rounds, which sync file by file. A sync of the whole file system waits
+/// The metadata log has its own rounds, which sync file by file and use no journal. A sync of the whole file system waits
 /// for all dirty pages, and a quorum that waits that long loses its leader.
 final class GroupCommit: Sendable {
+    /// nil for the metadata log's rounds.
+    let journal: Journal?
     private let world: World
     private let syncs: SharedSyncs
     private let pool: FilePool
@@ -25,12 +28,18 @@ final class GroupCommit: Sendable {
     /// nil in that instance itself.
     private let metadata: GroupCommit?
 
-    convenience init(_ context: DirectoryContext) {
+    convenience init(_ context: DirectoryContext, journalBytes: Int) {
         let fileByFile = SharedSyncs(world: context.world, volume: nil)
-        self.init(context, context.syncs, metadata: GroupCommit(context, fileByFile, metadata: nil))
+        self.init(
+            context, context.syncs, Journal(context, limit: journalBytes),
+            metadata: GroupCommit(context, fileByFile, nil, metadata: nil))
     }
 
-    private init(_ context: DirectoryContext, _ syncs: SharedSyncs, metadata: GroupCommit?) {
+    private init(
+        _ context: DirectoryContext, _ syncs: SharedSyncs, _ journal: Journal?,
+        metadata: GroupCommit?
+    ) {
+        self.journal = journal
         self.metadata = metadata
         self.syncs = syncs
         world = context.world
@@ -123,6 +132,7 @@ final class GroupCommit: Sendable {
         var round = CommitRound(waiters)
         round.plan(descriptors: pool.limit / 2)
         round.writeEpochs(syncs)
+        if let journal { round.writeTails(to: journal) }
         if round.syncCount > 0 {
             round.synchronize(syncs, isWhole: syncs.hasVolume && mustSyncAll())
         }

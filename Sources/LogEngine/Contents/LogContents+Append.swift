@@ -212,6 +212,7 @@ extension LogContents {
             // Part of the write may be in the file, and has to be removed. Part of a single batch is
             // never a valid batch, so that case needs no sync.
             let isSynced = summary.single == nil
+            undoneWriteCount += 1
             try context.committing { () throws(FileError) in
                 try segments[active].restoreSize(files, isSynced: isSynced)
             }

@@ -38,8 +38,20 @@ extension LogContents {
         guard !unsynced.isEmpty || hasUnsyncedNames || !unsyncedSnapshots.isEmpty else {
             return nil
         }
-        let (plan, segmentCount, snapshotCount) = try context.reading { () throws(FileError) in
+        let tail = depth == .records && unsynced == [activeIndex] ? unsyncedTail : nil
+        // The journal has all of it.
+        if tail?.isEmpty == true { return nil }
+        var (plan, segmentCount, snapshotCount) = try context.reading { () throws(FileError) in
             try gather(unsynced, descriptors: descriptors)
+        }
+        if plan.isWhole, recoveryCeiling == nil {
+            plan.place = place(of: endOffset, at: segments[activeIndex].size)
+        }
+        // A second file is an index that has to be synced too.
+        if let tail, plan.files.count == 1 {
+            plan.tail = SegmentTail(
+                segment: .init(partition: partition, baseOffset: segments[activeIndex].baseOffset),
+                file: plan.files[0], range: tail, truncationCount: truncationCount)
         }
         // Keep this last. From here on these files count as synced, so nothing below may throw. Later
         // changes are for the next plan.
@@ -50,6 +62,32 @@ extension LogContents {
         unflushedRecords = 0
         unflushedSince = nil
         return plan
+    }
+
+    private func place(of offset: Offset, at position: Int) -> FlushedPlace {
+        FlushedPlace(
+            offset: offset, segment: segments[activeIndex].baseOffset, position: position,
+            cutCount: truncationCount + undoneWriteCount)
+    }
+
+    /// The active segment's bytes from the recovery point on. nil unless appends to that segment are all
+    /// that has happened since the last flush.
+    private var unsyncedTail: Range<Int>? {
+        guard let flushed = flushedPlace, flushed == place(of: recoveryPoint, at: flushed.position),
+            recoveryCeiling == nil, !hasUnsyncedNames, unsyncedSnapshots.isEmpty,
+            // An entry names a partition, and a copy does not have that name yet.
+            !directory.hasSuffix("-future")
+        else { return nil }
+        return flushed.position..<segments[activeIndex].size
+    }
+
+    /// See `Flushable`. The segment counts as unsynced afterwards, so the next flush syncs it.
+    mutating func admitToJournal(_ tail: SegmentTail) -> Bool {
+        guard recoveryCeiling == nil, truncationCount == tail.truncationCount,
+            segments[activeIndex].baseOffset == tail.segment.baseOffset
+        else { return false }
+        segments[activeIndex].markUnsynced()
+        return true
     }
 
     /// Opens the files of the `unsynced` segments and their snapshots, oldest first, until the plan is
@@ -96,6 +134,7 @@ extension LogContents {
         guard plan.truncationCount == truncationCount else { return }
         let reached = min(plan.end, endOffset, recoveryCeiling ?? plan.end)
         recoveryPoint = max(recoveryPoint, reached)
+        flushedPlace = plan.place
     }
 
     /// - Parameter plan: the plan that has run; nil if there was nothing to sync.

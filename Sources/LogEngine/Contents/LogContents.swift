@@ -11,7 +11,7 @@ internal import ApusRecordFormat
 /// - Leader epochs ascend strictly, and none starts after `endOffset`.
 /// - `snapshots` ascends strictly, and contains `unsyncedSnapshots`.
 ///
-/// Everything below `recoveryPoint` is on disk. The simulator's power cuts check that.
+/// Everything below `recoveryPoint` is on disk, in its segment or in the journal. The simulator's power cuts check that.
 struct LogContents: Sendable {
     let context: DirectoryContext
     let partition: TopicPartition
@@ -46,6 +46,10 @@ struct LogContents: Sendable {
     var unflushedSince: MonotonicTime?
     /// The number of truncations so far. Work that began before the last one is void.
     var truncationCount = 0
+    /// The number of failed writes that were undone.
+    var undoneWriteCount = 0
+    /// Where the last flush ended. See `unsyncedTail`.
+    var flushedPlace: FlushedPlace?
     /// During a truncation, no flush may raise the recovery point above this.
     var recoveryCeiling: Offset?
     /// A truncation is under way, and appends have to wait.

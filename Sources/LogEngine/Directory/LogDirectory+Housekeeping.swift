@@ -46,6 +46,8 @@ extension LogDirectory {
             }
         }
         for (log, error) in Log.flush(due) { logFailure(error, of: log) }
+        // A failure takes the directory offline, which is logged.
+        if !isOffline { try? commits.journal?.housekeeping() }
         for log in logs { attempt(log) { () throws(LogError) in try log.closeIdleFiles() } }
         runDeferredDeletions(now: context.world.clock.monotonic())
         return trimmed
@@ -107,7 +109,7 @@ extension LogDirectory {
         return offsets
     }
 
-    /// Flushes all logs, writes the checkpoints, and then writes the clean-shutdown marker. After an
+    /// Flushes all logs, removes the journal, writes the checkpoints, and then writes the clean-shutdown marker. After an
     /// error, or if a log is damaged, there is no marker and the next owner recovers.
     ///
     /// The directory's lock is released in any case. A second call does nothing.
@@ -119,6 +121,7 @@ extension LogDirectory {
             guard isLocked else { return }
             let all = logs
             defer {
+                commits.journal?.abandon()
                 for log in all { log.shut() }
                 state.withLock { state in
                     state.logs = [:]
@@ -132,6 +135,7 @@ extension LogDirectory {
             let open = all.filter(\.isOpen)
             for log in open { try log.prepareToClose() }
             if let failure = Log.flush(open).first { throw failure.error }
+            try commits.journal?.close()
             try replaceCheckpoints()
             // With the marker the next owner would trust the damaged files.
             if all.contains(where: { !$0.isSound }) { return }

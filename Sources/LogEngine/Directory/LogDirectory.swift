@@ -69,7 +69,10 @@ package final class LogDirectory: Sendable {
     }
 
     /// Gives up the directory as a crash would: the lock is released and nothing is written.
-    package func abandon() { state.withLock { $0.lock = nil } }
+    package func abandon() {
+        commits.journal?.abandon()
+        state.withLock { $0.lock = nil }
+    }
 
     /// False after `close` or `abandon`. The directory may then have another owner.
     package var isLocked: Bool { state.withLock { $0.lock != nil } }
@@ -78,7 +81,7 @@ package final class LogDirectory: Sendable {
 
     /// Locks the directory, creating it if it is missing, and finds its logs.
     ///
-    /// After a crash it recovers every log before it returns, on all processors. That takes as long as
+    /// After a crash it replays the journal and recovers every log before it returns, on all processors. That takes as long as
     /// reading the unflushed records. A log whose flushed records are damaged is left unchanged, and
     /// throws `corrupt` at every call. The other logs are usable.
     ///
@@ -90,13 +93,14 @@ package final class LogDirectory: Sendable {
     ///   - openFiles: how many files may be open at a time; by default a quarter of the process's limit.
     ///   - producerBytes: the memory for the producer tables of all logs.
     ///   - keepsInventory: logs are compared with what they had (`LogInventory`).
+    ///   - journalBytes: the most that the `Journal` grows to.
     ///   - configuration: a topic's settings, if the caller knows them. They claim its logs.
     ///   - progress: called during recovery, from several threads but one at a time.
     /// - Throws: `lockedByAnotherProcess`, `directoryOfPartition`, `io`, `offline`, and what a hook throws.
     package static func open(
         _ path: String, world: World, defaults: LogConfiguration = LogConfiguration(),
         openFiles: Int? = nil, producerBytes: Int = .max, hooks: Hooks = Hooks(),
-        keepsInventory: Bool = false,
+        keepsInventory: Bool = false, journalBytes: Int = JournalFile.sizeLimit,
         configuration: (TopicPartition) -> LogConfiguration? = { _ in nil },
         progress: @escaping @Sendable (RecoveryReport.Progress) -> Void = { _ in }
     ) throws(LogError) -> LogDirectory {
@@ -119,12 +123,13 @@ package final class LogDirectory: Sendable {
         }
         guard let lock else { throw .lockedByAnotherProcess(path: path + "/" + lockName) }
         try hooks.didLock(path, files)
-        let commits = GroupCommit(context)
+        let commits = GroupCommit(context, journalBytes: journalBytes)
         let checkpoints = try DirectoryCheckpoints(reading: path, context)
         let marker = path + "/" + markerName
         let isClean = try context.reading { () throws(FileError) in
             try files.attributes(marker) != nil
         }
+        try JournalReplay(context: context).run(isClean: isClean)
         let found = try FoundLog.list(context)
         try context.inventory?.read(found.map(\.partition), checkpoints.logStart, context)
         var report = RecoveryReport(wasCleanStop: isClean)

@@ -53,6 +53,13 @@ extension Log {
         }
     }
 
+    /// Returns when the journal has no entries of the segments that start below `bound`. Call it before they
+    /// are truncated, rewritten, renamed or removed, once `admitToJournal` refuses them. Blocks.
+    func releaseJournal(below bound: Offset = Offset(.max)) throws(LogError) {
+        guard state.withLock({ $0.wasJournaled }) else { return }
+        try commits.journal?.release(topicPartition, below: bound)
+    }
+
     // MARK: Several logs of one directory
 
     /// As `commit(upTo:)`, with syncs that the logs share. Returns an error or nil for each target.
@@ -80,6 +87,16 @@ extension Log {
 }
 
 extension Log: Flushable {
+    func admitToJournal(_ tail: SegmentTail) -> Bool {
+        state.withLock { state in
+            guard !state.isMoving, state.contents?.admitToJournal(tail) == true else {
+                return false
+            }
+            state.wasJournaled = true
+            return true
+        }
+    }
+
     func noteUnsyncedNames() { state.withLock { $0.contents?.hasUnsyncedNames = true } }
 
     func planFlush(_ depth: CommitDepth, descriptors: Int) throws(LogError) -> FlushPlan? {

@@ -94,6 +94,8 @@ extension Log {
                 found.position == place.position
             else { return .notNeeded }
             guard let count = part.fit(batches, at: found) else { return .doesNotFit }
+            // No new entry has this place, because the journal takes only intact batches.
+            try releaseJournal()
             // A partial write leaves the place as damaged as before.
             try context.writing { () throws(FileError) in
                 try part.file.write(batches.slice(0..<count), at: found.position)

@@ -43,13 +43,14 @@ extension Log {
 
     /// Deletes segments below the log start offset, oldest first.
     private func deleteOldest(_ count: Int) throws(LogError) {
-        let (directory, delay, owesSnapshot) = try withContents {
+        let (directory, delay, owesSnapshot, firstKept) = try withContents {
             (contents, configuration) throws(LogError) in
             (
                 contents.directory, configuration.fileDeleteDelayMilliseconds,
-                contents.owedSnapshot != nil
+                contents.owedSnapshot != nil, contents.end(ofSegment: count - 1)
             )
         }
+        try releaseJournal(below: firstKept)
         let due = context.world.clock.monotonic().adding(milliseconds: delay)
         if LogInventory.covers(topicPartition) { try context.inventory?.withdraw(context) }
         // A new active segment must be on disk before the others are deleted.

@@ -153,6 +153,7 @@ extension Log {
                 return state.directory
             }
             do throws(LogError) {
+                try releaseJournal()
                 try epochFile.withLock { (_) throws(LogError) in
                     // A rename is atomic.
                     try context.writing { () throws(FileError) in

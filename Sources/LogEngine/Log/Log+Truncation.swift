@@ -82,6 +82,7 @@ extension Log {
                 state.contents?.isBeingTruncated = false
             }
         }
+        try releaseJournal()
         try checkpoints.recoveryPoint.lower(topicPartition, to: point, context)
         try checkpoints.cleaner.lower(topicPartition, to: end, context)
         // The records that replace the truncated ones are not replicated yet.

@@ -59,6 +59,8 @@ package final class Log: Sendable {
         var isEnding = false
         /// The log's directory is being renamed, so its paths are not valid.
         var isMoving = false
+        /// The directory's journal has had entries of the log.
+        var wasJournaled = false
         /// The log end offset, if opening found it below the checkpoints. The first append lowers them.
         var shortenedEnd: Offset?
 

@@ -3,7 +3,7 @@ internal import ApusSecurity
 
 /// What a command gets from outside. Used by one thread.
 struct Shell {
-    let files: any FileSystem
+    var files: any FileSystem
     let input: Input
     let output: Output
     let errors: Output

@@ -6,6 +6,8 @@ internal import ApusPrimitives
 enum LogCommand {
     static func run(_ arguments: ArraySlice<String>, _ shell: Shell) -> ExitCode {
         let rest = arguments.dropFirst()
+        var shell = shell
+        shell.files = JournaledFiles(shell.files)
         do {
             switch arguments.first {
             case "dump": return try DumpCommand(rest, shell).run()
