@@ -35,7 +35,7 @@ struct BrokerSeedTests {
         case .none, .sharedThreads, .greedyTimers, .copiedGroups, .unfencedCommit,
             .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
-            .anonymousCopies, .ignoredMinimum, .uncleanElection,
+            .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal,
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
             .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
             .droppedLetters, .resetShareState,

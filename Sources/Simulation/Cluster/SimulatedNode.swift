@@ -198,7 +198,8 @@ final class SimulatedNode: @unchecked Sendable {
     private func makeRun(_ content: DiskState) -> Run {
         let interleaving = pauses.map { Interleaving(host, plan: $0, agenda: agenda) }
         let disk = SimulatedDisk(
-            content, seed: seed &+ runs, clock: agenda.clock, costs: .machine,
+            content, seed: seed &+ runs, defects: sabotage.disk, clock: agenda.clock,
+            costs: .machine,
             willCall: { interleaving?.willCallDisk() })
         disk.observeDiscards(whenDiscarding)
         disk.observeAppends(whenAppending)

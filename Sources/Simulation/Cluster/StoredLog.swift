@@ -1,3 +1,4 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
@@ -13,15 +14,26 @@ struct StoredLog {
 
     /// The log's own.
     let directory: String
-    /// All segments, one after the other.
+    /// All segments, one after the other, with what the journal has of them.
     let content: [UInt8]
 
     /// - Parameter directory: the log's own.
     init(_ directory: String, on disk: DiskState) {
         self.directory = directory
         let prefix = directory + "/"
-        content = disk.paths.filter { $0.hasSuffix(".log") && $0.hasPrefix(prefix) }
-            .flatMap { disk.content($0) ?? [] }
+        let root = directory.prefix(upTo: directory.lastIndex(of: "/") ?? directory.startIndex)
+        let path = JournalFile.path(in: String(root))
+        let journal = disk.content(path).flatMap { try? JournalFile(Bytes($0), path) }
+        content = disk.paths.filter { $0.hasSuffix(".log") && $0.hasPrefix(prefix) }.flatMap {
+            path in
+            var content = disk.content(path) ?? []
+            let runs = journal?.segments.first { "\(root)/\($0.id.path)" == path }?.runs ?? []
+            for run in runs where run.position <= content.count {
+                content.replaceSubrange(
+                    run.position..<min(run.end, content.count), with: run.bytes.array)
+            }
+            return content
+        }
     }
 
     /// From whichever log directory has it. While a move ends, both do, and the longer one counts.

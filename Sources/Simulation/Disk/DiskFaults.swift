@@ -57,4 +57,11 @@ package struct DiskDefects: OptionSet, Sendable {
     package static let segmentSyncIsIgnored = DiskDefects(rawValue: 16)
     /// As `readsLieAfterLoss`, of segments of topics that are not the brokers' own only.
     package static let segmentReadsLieAfterLoss = DiskDefects(rawValue: 32)
+    /// A journal seems empty to whoever reads it, so nothing is replayed.
+    package static let journalReadsEmpty = DiskDefects(rawValue: 64)
+    /// The sync of a journal's next generation does nothing, so its entries are replayed across a truncation.
+    package static let journalResetIsNotSynced = DiskDefects(rawValue: 128)
+    /// A sync of a segment does nothing unless its descriptor has written. So a journal is reused before its
+    /// segments are on disk.
+    package static let journaledSegmentsAreNotSynced = DiskDefects(rawValue: 256)
 }

@@ -1,5 +1,7 @@
+internal import ApusLogEngine
 internal import ApusPrimitives
 internal import Glibc
+internal import Synchronization
 
 /// An open file of a simulated disk, whatever its name is by now.
 final class SimulatedFile: File {
@@ -9,6 +11,9 @@ final class SimulatedFile: File {
     let path: String
     private let id: Int
     private let disk: SimulatedDisk
+    /// The position of the last write through this descriptor; -1 before the first.
+    private let lastWrite = Atomic(-1)
+    private let wasSynced = Atomic(false)
 
     init(path: String, id: Int, disk: SimulatedDisk) {
         self.path = path
@@ -22,6 +27,17 @@ final class SimulatedFile: File {
 
     private var isSegment: Bool { path.hasSuffix(".log") && !path.contains("/__") }
 
+    private var isJournal: Bool { path.hasSuffix(JournalFile.path(in: "")) }
+
+    private func ignoresSync(_ defects: DiskDefects) -> Bool {
+        let position = lastWrite.load(ordering: .relaxed)
+        let hasSynced = wasSynced.exchange(true, ordering: .relaxed)
+        return defects.contains(.fileSyncIsIgnored)
+            || defects.contains(.segmentSyncIsIgnored) && isSegment
+            || defects.contains(.journalResetIsNotSynced) && isJournal && position == 0 && hasSynced
+            || defects.contains(.journaledSegmentsAreNotSynced) && isSegment && position < 0
+    }
+
     private static func check(_ position: Int, _ count: Int) throws(SimulatedDisk.Refusal) {
         guard position >= 0 else { throw Refusal(code: EINVAL) }
         let limit = SimulatedDisk.fileSizeLimit
@@ -30,7 +46,8 @@ final class SimulatedFile: File {
 
     func size() throws(FileError) -> Int {
         try disk.look("stat", path) { (core) throws(Refusal) in
-            core.state.files[id]?.current.size ?? 0
+            if core.defects.contains(.journalReadsEmpty), isJournal { return 0 }
+            return core.state.files[id]?.current.size ?? 0
         }
     }
 
@@ -55,6 +72,7 @@ final class SimulatedFile: File {
         // A copy: who wrote may use the memory again.
         let bytes = chunks.count == 1 ? chunks[0].detached : Bytes(chunks.flatMap(\.array))
         if bytes.isEmpty { return }
+        lastWrite.store(position, ordering: .relaxed)
         try disk.change("write \(bytes.count) bytes at \(position)", path) {
             (core) throws(Refusal) in
             try Self.check(position, bytes.count)
@@ -97,8 +115,7 @@ final class SimulatedFile: File {
                 core.state.failSynchronizing(file: id) { _ in random.chance(2) }
                 throw Refusal(code: EIO)
             }
-            if core.defects.contains(.fileSyncIsIgnored) { return }
-            if core.defects.contains(.segmentSyncIsIgnored), isSegment { return }
+            if ignoresSync(core.defects) { return }
             core.state.synchronize(file: id)
         }
     }

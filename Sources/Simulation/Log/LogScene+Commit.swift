@@ -3,6 +3,22 @@ package import ApusPrimitives
 internal import Synchronization
 
 extension LogScene {
+    /// Commits several logs to their ends in one round, by the form that blocks.
+    package func commit(_ partitions: [TopicPartition]) throws(Violation) -> Outcome {
+        var targets: [(log: Log, offset: Offset)] = []
+        for partition in partitions {
+            guard let log = try log(partition), let ledger = ledger(partition) else {
+                return .offline
+            }
+            targets.append((log, ledger.end))
+        }
+        return try attempt("committing \(partitions)") { () throws(LogError) in
+            for case let error? in Log.commit(targets) { throw error }
+        } finish: {
+            for (log, end) in targets { update(log.topicPartition) { $0.acknowledge(end) } }
+        }
+    }
+
     /// Commits several logs to their ends by the form that does not block, all by one round: none
     /// is told before the round runs.
     package func commitTogether(_ partitions: [TopicPartition]) throws(Violation) -> Outcome {

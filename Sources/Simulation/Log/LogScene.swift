@@ -19,6 +19,8 @@ package final class LogScene {
     }
 
     package static let path = "/logs"
+    /// Room for six syncs.
+    private static let journalBytes = 4096
 
     package let clock = SimulatedClock()
     package private(set) var disk: SimulatedDisk
@@ -126,7 +128,8 @@ package final class LogScene {
         let opened: LogDirectory
         do throws(LogError) {
             opened = try LogDirectory.open(
-                Self.path, world: makeWorld(), configuration: { _ in configuration })
+                Self.path, world: makeWorld(), journalBytes: Self.journalBytes,
+                configuration: { _ in configuration })
         } catch {
             return try outcome(of: error, "opening")
         }

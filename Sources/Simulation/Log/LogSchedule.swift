@@ -86,7 +86,7 @@ package struct LogSchedule: Sendable {
     }
 
     package static let all: [LogSchedule] =
-        appending + cutting + ending + rewriting
+        appending + cutting + ending + rewriting + journaling
 
     // MARK: Appending
 

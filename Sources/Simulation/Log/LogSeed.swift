@@ -11,7 +11,8 @@ internal import ApusRecordFormat
 /// start with all its checks.
 ///
 /// Half of the seeds have transactions; half have compacted logs, some of these with retention. A
-/// quarter have a disk that can be synced as a whole. No bit flips by itself.
+/// quarter have a disk that can be synced as a whole. A third commit two logs together, through the
+/// journal. No bit flips by itself.
 package struct LogSeed {
     package let seed: UInt64
     private var random: SeededRandom
@@ -21,6 +22,8 @@ package struct LogSeed {
     private let flushes: Int
     private let isIdempotent: Bool
     private let isTransactional: Bool
+
+    private var isJournaled: Bool { seed % 3 == 2 }
 
     private static let lives = 4
     private static let actions = 40
@@ -43,7 +46,7 @@ package struct LogSeed {
             configuration: configuration, seed: seed, defects: defects, hasVolume: hasVolume,
             trace: trace)
         partitions =
-            random.chance(3) || hasVolume
+            random.chance(3) || hasVolume || seed % 3 == 2
             ? [LogSchedule.log, LogSchedule.other] : [LogSchedule.log]
     }
 
@@ -130,6 +133,7 @@ package struct LogSeed {
         guard directory.log(partition) != nil, let ledger = scene.ledger(partition) else {
             return try scene.create(partition)
         }
+        if isJournaled, random.chance(2) { return try commitAll(directory) }
         if random.chance(flushes) {
             return random.chance(4) ? try scene.writeCheckpoints() : try scene.flush(partition)
         }
@@ -161,6 +165,18 @@ package struct LogSeed {
             return try scene.commit(partition)
         default: return try append(partition, ledger)
         }
+    }
+
+    /// Appends to each log, and commits them together.
+    private mutating func commitAll(_ directory: LogDirectory) throws(Violation) -> LogScene.Outcome
+    {
+        let present = partitions.filter { directory.log($0) != nil }
+        for partition in present {
+            guard let ledger = scene.ledger(partition) else { continue }
+            let outcome = try append(partition, ledger)
+            if outcome != .done { return outcome }
+        }
+        return try scene.commit(present)
     }
 
     private mutating func append(

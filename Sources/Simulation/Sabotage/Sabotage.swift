@@ -86,6 +86,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case ignoredMinimum
     /// A replica that is out of sync leads where nobody else does.
     case uncleanElection
+    /// A start does not replay the journal.
+    case unreplayedJournal
 
     // Transactions, see `isOfTransactions`
     /// All transactions of a producer have one epoch.
@@ -162,7 +164,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
         switch self {
         case .lonelyAcknowledgement, .uncomparedLogs, .presumedProgress, .formerProgress,
             .endAsWatermark, .cutToWatermark, .unawaitedMember, .earlyEnd, .lostWait,
-            .anonymousCopies, .ignoredMinimum, .uncleanElection:
+            .anonymousCopies, .ignoredMinimum, .uncleanElection, .unreplayedJournal:
             true
         default: false
         }
@@ -221,6 +223,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
         switch self {
         case .skippedSync: .segmentSyncIsIgnored
         case .unprovenRecovery: .segmentReadsLieAfterLoss
+        case .unreplayedJournal: .journalReadsEmpty
         default: []
         }
     }

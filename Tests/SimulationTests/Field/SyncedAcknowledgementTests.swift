@@ -1,0 +1,96 @@
+import ApusLogEngine
+import ApusMetadata
+import ApusPrimitives
+import ApusWireProtocol
+import Testing
+
+@testable import ApusSimulation
+
+/// A topic with `acknowledge.after.flush` and several partitions, which node 1 leads at first.
+private struct SyncedTopic {
+    static let name = "synced"
+    static let indices: Range<Int32> = 0..<6
+
+    let field: ClusterField
+
+    init(sabotage: Sabotage = .none) throws {
+        let field = try ClusterField(sabotage: sabotage)
+        self.field = field
+        var request = CreateTopicsRequest(
+            Self.name, partitions: -1, replicas: -1,
+            configuration: [("min.insync.replicas", "2"), ("acknowledge.after.flush", "true")])
+        request.topics[0].assignments = Self.indices.map { index in
+            var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
+            (assignment.partitionIndex, assignment.brokerIds) = (index, [1, 2, 3])
+            return assignment
+        }
+        try #require(try field.call(1, request, version: 5)?.topics.first?.errorCode == 0)
+        try field.scene.pass(milliseconds: 2000)
+    }
+
+    /// One record for each partition.
+    func request(_ number: Int32) throws -> ProduceRequest {
+        var request = ProduceRequest(
+            try field.records(number..<number + 1), to: Self.name, partitions: Self.indices)
+        (request.acks, request.timeoutMs) = (-1, 5000)
+        return request
+    }
+
+    func produce(_ number: Int32) throws {
+        let response = try field.call(1, try request(number), version: 9)
+        let codes = response?.responses.first?.partitionResponses.map(\.errorCode)
+        try #require(codes == Self.indices.map { _ in 0 })
+    }
+
+    /// Cuts the power of all nodes, starts them, and returns the least end of a partition.
+    func endAfterBlackout() throws -> Int64 {
+        for node in field.scene.nodes { node.losePower(.nothing) }
+        try field.start([1, 2, 3])
+        try field.scene.pass(milliseconds: 3000)
+        var least = Int64.max
+        for index in Self.indices {
+            let id = TopicPartition(topic: Self.name, partition: PartitionIndex(index))
+            try field.until("\(id) has an end") {
+                guard let leader = field.scene.nodes.image?.partition(id)?.leader.rawValue,
+                    leader >= 0,
+                    let answer = try field.call(
+                        leader, OffsetQuestion.end.request([id]), version: OffsetQuestion.version)?
+                        .answers.first, answer.code == .noError
+                else { return false }
+                least = min(least, answer.offset)
+                return true
+            }
+        }
+        return least
+    }
+}
+
+@Suite("Records that are acknowledged on three disks")
+struct SyncedAcknowledgementTests {
+    @Test("no record waits for the end of a follower's long poll")
+    func noStall() throws {
+        let topic = try SyncedTopic()
+        try topic.produce(0)
+        for number: Int32 in 1..<12 {
+            // Also with a sync that outlasts the follower's wait for it.
+            if number == 6 {
+                for node in topic.field.scene.nodes { node.trouble(spare: nil, slowSyncs: 15...20) }
+            }
+            let start = topic.field.scene.agenda.now
+            try topic.produce(number)
+            #expect(topic.field.scene.agenda.now.milliseconds(since: start) < 400, "\(number)")
+        }
+    }
+
+    @Test(
+        "a power cut of all nodes takes none of them, unless the journals are not replayed",
+        arguments: [Sabotage.none, .unreplayedJournal])
+    func blackout(sabotage: Sabotage) throws {
+        let topic = try SyncedTopic(sabotage: sabotage)
+        for number: Int32 in 0..<5 { try topic.produce(number) }
+        for node in topic.field.scene.nodes {
+            #expect(node.content.size(JournalFile.path(in: "/data")) != nil)
+        }
+        #expect(try (topic.endAfterBlackout() == 5) == (sabotage == .none))
+    }
+}
