@@ -37,6 +37,7 @@ enum CommandLineTool {
             [
                 ReplicationScenario.latency, ReplicationScenario.throughput,
                 ReplicationScenario.idle, SequentialReplicationScenario(),
+                DurableReplicationScenario(),
             ]),
         Subject("Crashes and failover", [CrashStartScenario(), FailoverScenario()]),
         Subject("Instructions and allocations", [CostsScenario.alone, CostsScenario.replicated]),
