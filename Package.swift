@@ -125,7 +125,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "ApusLogInspection", "ApusWireProtocol",
-                "ApusRecordFormat",
+                "ApusRecordFormat", "ApusZooKeeper",
                 "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(

@@ -36,7 +36,7 @@ package struct ZooKeeperConfiguration: Sendable {
     }
 
     /// Reads `host:port,host:port/chroot`. The ports and the chroot are optional.
-    static func parse(_ text: String) -> Parsed<(servers: [Endpoint], chroot: String)> {
+    package static func parse(_ text: String) -> Parsed<(servers: [Endpoint], chroot: String)> {
         let slash = text.firstIndex(of: "/") ?? text.endIndex
         let chroot = text[slash...] == "/" ? "" : String(text[slash...])
         let names = chroot.split(separator: "/", omittingEmptySubsequences: false).dropFirst()

@@ -43,7 +43,7 @@ struct ImportTests {
         "controllerd": ["Server"],
         "apus": [
             "Client", "Security", "LogInspection", "WireProtocol", "RecordFormat", "Balancing",
-            "Settings", "Primitives",
+            "Settings", "Primitives", "ZooKeeper",
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",

@@ -30,6 +30,10 @@ enum KafkaScripts {
                 }[...]
         default: return nil
         }
+        do { arguments = try await ZooKeeperOption.replaced(in: arguments) } catch {
+            _ = shell.refuse("\(word): \(error.reason)", word)
+            return .failed
+        }
         let code = await ClusterRun(name: word, shell: shell).run(command, arguments)
         return code == .success ? .success : .failed
     }

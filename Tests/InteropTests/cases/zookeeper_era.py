@@ -160,3 +160,17 @@ def state_of_kafka(context: Context):
             node.start()
         assert node.process.poll() == 1 and "docs/operating/migration.md" in node.log_text(), node.tail()
     assert server.children("/old") == ["cluster"]
+
+
+@case("zookeeper: the image's scripts find a broker there", own_process=True)
+def scripts(context: Context):
+    def run(*arguments):
+        return subprocess.run([context.apus, *arguments], capture_output=True, text=True, check=False)
+
+    place = shared(context).connect("/scripts")
+    assert "names no broker" in run("cub", "kafka-ready", "-z", place, "1", "1").stderr
+    with brokers(context, "/scripts", ids=(1,), settings={"zookeeper.founding.delay.ms": 0}) as nodes:
+        nodes[0].start()
+        assert run("cub", "kafka-ready", "-z", place, "1", "60").returncode == 0
+        assert run("kafka-topics", f"--zookeeper={place}", "--create", "--topic", "t").returncode == 0
+        assert run("kafka-topics.sh", "--zookeeper", place, "--list").stdout == "t\n"
