@@ -2,11 +2,11 @@ internal import ApusPrimitives
 
 /// Turns settings that were written for Kafka with ZooKeeper into those of a node here, before they are checked.
 ///
-/// A node uses ZooKeeper if `zookeeper.connect` is set, and nothing says that it is a node of KRaft. Such a node has
+/// A node uses ZooKeeper if `zookeeper.connect` is set, and `process.roles` is not. Such a node has
 /// both roles. Any other node ignores the settings about ZooKeeper, as in Kafka.
 struct ZooKeeperEra {
-    private static let kraftKeys = [
-        "process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers",
+    private static let quorumKeys = [
+        "controller.quorum.voters", "controller.quorum.bootstrap.servers",
     ]
     private static let authorizers = [
         "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer",
@@ -35,21 +35,22 @@ struct ZooKeeperEra {
     }
 
     private mutating func translate() {
-        let kraft = Self.kraftKeys.filter { given[$0] != nil }
-        let connect = ZooKeeperConfiguration.key
-        guard given[connect] != nil else { return ignoreZooKeeper() }
-        if kraft.first == "process.roles", kraft.count > 1 { return ignoreZooKeeper() }
-        if let key = kraft.first {
+        let (connect, roles) = (ZooKeeperConfiguration.key, "process.roles")
+        let hasQuorum = Self.quorumKeys.contains { given[$0] != nil }
+        if given[connect] == nil || given[roles] != nil && hasQuorum {
+            return ignore(ConfigurationKey.zooKeeperKeys.map(\.name))
+        }
+        if given[roles] != nil {
             refuse(
                 connect,
-                "\(connect) and \(key) are both set: remove \(key) to meet at ZooKeeper, or remove \(connect)"
+                "\(connect) and \(roles) are both set: remove \(roles) to meet at ZooKeeper, or remove \(connect)"
             )
-            return
         }
+        ignore(Self.quorumKeys)
         for (key, reason) in Self.refusedSwitches where isOn(key) == true {
             refuse(key, "\(key) is not supported: \(reason)")
         }
-        remove("process.roles")
+        remove(roles)
         translateID()
         translateListeners()
         if Self.authorizers.contains(given["authorizer.class.name"] ?? "") {
@@ -57,8 +58,8 @@ struct ZooKeeperEra {
         }
     }
 
-    private mutating func ignoreZooKeeper() {
-        for key in ConfigurationKey.zooKeeperKeys.map(\.name) {
+    private mutating func ignore(_ keys: [String]) {
+        for key in keys {
             if given[key] != nil { ignored.append(key) }
             remove(key)
         }

@@ -101,7 +101,6 @@ struct ZooKeeperSettingsTests {
             ("zookeeper.ssl.client.enable=yes", "TLS to ZooKeeper"),
             ("zookeeper.metadata.migration.enable=true", "migration.md"),
             ("process.roles=broker,controller", "both set"),
-            ("controller.quorum.voters=1@h:1", "both set"),
             ("broker.id.generation.enable=false", "no broker.id"),
             ("zookeeper.connect=a/x/", "not a valid chroot"), ("zookeeper.connect=/x", "no server"),
             ("zookeeper.connect=a:1/x,b:1/x", "comes once"), ("zookeeper.connect=a:b", "the port"),
@@ -131,6 +130,8 @@ struct ZooKeeperSettingsTests {
                     "zookeeper.set.acl", "inter.broker.protocol.version", "port",
                 ])
             ])
+        let stray = try load("controller.quorum.voters=1@h:1")
+        #expect(stray.warnings == [KnownKeys.warning(about: ["controller.quorum.voters"])])
         let kraft = try load(
             "process.roles=broker", "controller.quorum.voters=2@h:1", "reserved.broker.max.id=x")
         #expect(kraft.configuration.zooKeeper == nil)
