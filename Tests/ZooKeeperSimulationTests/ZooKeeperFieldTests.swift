@@ -50,6 +50,19 @@ struct ZooKeeperFieldTests {
         try field.until("another controller is listed") { controller()?.isUp == true }
     }
 
+    @Test("with an authorizer that allows what has no ACL, they need not be super users")
+    func authorizer() throws {
+        let field = try ZooKeeperField(of: 1)
+        let nodes = try (1...4).map {
+            try field.broker(
+                $0, on: "guarded-\($0)", "allow.everyone.if.no.acl.found=true",
+                "authorizer.class.name=kafka.security.authorizer.AclAuthorizer")
+        }
+        try field.formOneCluster(of: nodes)
+        try field.stop(nodes)
+        try field.formOneCluster(of: nodes)
+    }
+
     @Test("a stopped cluster finds itself at other addresses")
     func relocation() throws {
         let field = try ZooKeeperField(of: 4)

@@ -29,12 +29,14 @@ package struct AccessGuard: Sendable {
     /// nil until the rules are loaded: only `super.users` pass then.
     let image: @Sendable () -> MetadataImage?
     let audit: RateLimitedLog
+    /// It passes before the rules are loaded, too.
+    var nodePrincipal: Principal?
 
     private func access(of principal: Principal, from host: String, in image: MetadataImage?)
         -> Access
     {
         var policy = policy
-        if image == nil { policy.allowsWithoutRules = false }
+        if image == nil { policy.allowsWithoutRules = principal == nodePrincipal }
         return Access(
             of: principal, from: host, by: policy, in: image ?? MetadataImage(clusterID: ""))
     }

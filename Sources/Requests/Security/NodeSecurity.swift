@@ -140,8 +140,28 @@ package final class NodeSecurity: Sendable {
     /// - Parameter image: returns nil until the access rules are loaded.
     package func accessGuard(_ image: @escaping @Sendable () -> MetadataImage?) -> AccessGuard? {
         configuration.accessPolicy.map {
-            AccessGuard(policy: $0, image: image, audit: RateLimitedLog(world.log))
+            AccessGuard(
+                policy: $0, image: image, audit: RateLimitedLog(world.log),
+                nodePrincipal: principalOfBrokers)
         }
+    }
+
+    /// With ZooKeeper, Kafka's brokers need not be super users, but here they must elect a leader before
+    /// they have the ACLs. This is who this node is to them; nil if a certificate or a token decides that.
+    private var principalOfBrokers: Principal? {
+        guard configuration.zooKeeper != nil else { return nil }
+        let (name, values) = (configuration.quorum.listenerName, configuration.layers.values)
+        let kind = configuration.addresses.securityProtocol(of: name)
+        guard kind.asksForLogin else {
+            let hasCertificates =
+                kind.isEncrypted && values.text("ssl.client.auth", of: name) != "none"
+            return hasCertificates ? nil : .anonymous
+        }
+        let peer = configuration.addresses.peerListeners.first { $0.name == name }
+        let mechanism = peer.flatMap { values.optionalText($0.mechanismKey) }
+        let module = try? LoginModule(
+            values.text("sasl.jaas.config", of: name, for: mechanism) ?? "")
+        return module?.option("username").map { Principal(user: $0) }
     }
 
     /// Follows files and settings for as long as the loop runs. Sets no timer where there is nothing to follow.

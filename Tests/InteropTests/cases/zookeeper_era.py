@@ -115,7 +115,7 @@ def secured(context: Context):
         "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-256",
         "listener.name.inside.scram-sha-256.sasl.jaas.config": f'{SCRAM} username="node" password="ours";',
         "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
-        "super.users": "User:node;User:ANONYMOUS",
+        "allow.everyone.if.no.acl.found": "true",
         "min.insync.replicas": 2,
         "zookeeper.founding.delay.ms": 0,
     }
