@@ -113,7 +113,7 @@ extension MemberState {
         case .revoking(let pending):
             if owned == nil || mayHave(pending) { return self }
             // It is past the target for which it gave them up; there may be a newer one by now.
-            next.enter(min(epoch.next, target.epoch))
+            next.enter(min(epoch.next, target.epoch), from: epoch)
         }
         let kept = assigned.intersection(target.partitions)
         let surplus = assigned.subtracting(kept)
@@ -129,13 +129,14 @@ extension MemberState {
         next.assignmentEpochs.keep(only: kept)
         next.assignmentEpochs.add(free, in: target.epoch)
         next.progress = free == missing ? .stable : .waiting
-        next.enter(target.epoch)
+        next.enter(target.epoch, from: epoch)
         return next
     }
 
-    private mutating func enter(_ next: GroupEpoch) {
+    /// - Parameter told: the last epoch that the member was told, however many it passes in one heartbeat.
+    private mutating func enter(_ next: GroupEpoch, from told: GroupEpoch) {
         if next == epoch { return }
-        (previousEpoch, epoch) = (epoch, next)
+        (previousEpoch, epoch) = (told, next)
     }
 }
 
