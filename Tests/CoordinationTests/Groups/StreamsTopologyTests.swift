@@ -109,6 +109,20 @@ struct StreamsTopologyTests {
         #expect(try world.beat(&c) { $0.topology?.epoch = 1 } == .noError)
     }
 
+    @Test("topics are not created in the name of a member with another topology")
+    func staleMember() throws {
+        let world = try ConsumerScenario.ofStreams(topics: [("t", 2)])
+        var (first, stale) = (StreamsClient("a").request, StreamsClient("b"))
+        first.topology?.epoch = 1
+        #expect(try world.send(first).missingTopics.count == 2)
+        stale.topology = [Part("0", reads: ["t"])]
+        for _ in 0..<2 {
+            let answer = try world.send(stale.request)
+            stale.take(answer.response)
+            #expect(answer.missingTopics.isEmpty && stale.statuses == [0, 3])
+        }
+    }
+
     @Test(
         "tasks follow the topics: none while a source is gone, and fewer when it returns narrower")
     func changes() throws {

@@ -77,7 +77,10 @@ extension StreamsGroup {
             to: &answer.response, for: member, knowing: request.endpointInformationEpoch,
             haveChanged: endpointsDiffer || basis != image.basis, draft.image, context)
         change.endpointEpoch = answer.response.endpointInformationEpoch
-        answer.missingTopics = plan.missingTopics
+        // A stale member has not named these topics, so its rights must not serve to create them.
+        if member.profile.topologyEpoch == topology.epoch {
+            answer.missingTopics = plan.missingTopics
+        }
         answer.retryMilliseconds = 2 * Int64(context.settings.heartbeatInterval)
         change.answer = (context.call.ticket, .streamsHeartbeat(answer))
         return change
