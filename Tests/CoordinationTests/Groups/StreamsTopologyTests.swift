@@ -86,9 +86,11 @@ struct StreamsTopologyTests {
             [Part("0", reads: ["two"], writes: ["__consumer_offsets"])],
             [Part("0", reads: ["two"]), Part("0", reads: ["five"])],
             [Part("0", reads: ["two"]), Part("1", reads: ["two"])],
+            [Part("0", reads: ["two", "two"])],
+            [Part("0", reads: ["two"], repartitioned: ["two": 2])],
             [Part("0", repartitioned: ["loop": 0], writes: ["loop"])],
             [Part("0", repartitioned: ["x": -1])],
-            [Part("0", reads: Array(repeating: String(repeating: "t", count: 249), count: 4_100))],
+            [Part("0", reads: (0..<4_100).map { String(repeating: "t", count: 245) + "\($0)" })],
         ]
         for topology in topologies {
             #expect(

@@ -35,7 +35,8 @@ extension StreamsGroup {
                 (inputs[tasks.id.subtopology] ?? []).messages { entry, topic in
                     let count = context.cluster.partitionCount(of: topic) ?? 0
                     entry.topic = topic
-                    entry.partitions = tasks.partitions.map(\.rawValue).filter { $0 < count }
+                    entry.partitions = tasks.partitions.prefix { $0.rawValue < count }.map(
+                        \.rawValue)
                 }
             }
         }

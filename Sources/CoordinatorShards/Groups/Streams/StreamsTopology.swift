@@ -147,6 +147,10 @@ extension StreamsTopology.Subtopology {
             throw .invalidRequest("Streams groups do not support patterns as source topics.")
         }
         if inputs.isEmpty { throw .invalidTopology("Subtopology \(subtopologyId) reads nothing.") }
+        // Each mention would put the topic's partitions into a heartbeat's endpoints once more.
+        if inputs.exactSet.count < inputs.count {
+            throw .invalidTopology("Subtopology \(subtopologyId) reads a topic twice.")
+        }
         for topic in stateChangelogTopics where topic.partitions != 0 {
             throw .invalidTopology("The changelog \(topic.name) must not have a partition count.")
         }
