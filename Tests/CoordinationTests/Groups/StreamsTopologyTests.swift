@@ -31,6 +31,18 @@ struct StreamsTopologyTests {
                 == ["first 5", "fixed 3", "last 5", "narrow 3", "second 5"])
     }
 
+    @Test(
+        "a subtopology passes on the widest of the inputs that are known at its first turn",
+        arguments: ["1", "3"])
+    func turns(id: String) throws {
+        #expect(
+            try created(
+                Part("0", reads: ["two"], writes: ["x"]), Part("2", reads: ["five"], writes: ["y"]),
+                Part(id, repartitioned: ["x": 0, "y": 0], writes: ["z"]),
+                Part("4", repartitioned: ["z": 0]))
+                == ["x 2", "y 5", id == "1" ? "z 2" : "z 5"])
+    }
+
     @Test("joined repartition topics follow a source, else a fixed count, else the largest")
     func copartitioning() throws {
         let (wide, narrow) = (

@@ -8,8 +8,11 @@ struct StreamsTopology: Sendable {
 
     /// The most bytes that a member may send as a topology: about what a batch of the log may have.
     static let maximumSize = 1_000_000
-    /// The most rounds in which partition counts are passed on. Each takes as long as the topology is.
+    /// The most rounds in which partition counts are passed on.
     private static let maximumRounds = 100
+
+    /// A subtopology passes on its count once, and is due when one of its inputs is known.
+    private enum Turn { case waiting, due, done }
 
     let value: StreamsGroupTopologyValue
     /// Roughly the memory that it takes, with its plan.
@@ -69,20 +72,30 @@ struct StreamsTopology: Sendable {
         var counts: [ExactString: Int32] = [:]
         for topic in value.subtopologies.flatMap(\.repartitionSourceTopics)
         where topic.partitions != 0 { counts[topic.name] = topic.partitions }
-        var waiting = inKafkasOrder
-        for _ in 0..<Self.maximumRounds {
-            let before = waiting.count
-            waiting = waiting.filter { subtopology in
-                let known =
-                    subtopology.sourceTopics.map(partitions)
-                    + subtopology.repartitionSourceTopics.compactMap { counts[$0.name] }
-                guard let widest = known.max() else { return true }
-                for topic in subtopology.repartitionSinkTopics where counts[topic] == nil {
-                    counts[topic] = widest
-                }
-                return false
+        let all = inKafkasOrder
+        var turns = all.map { $0.sourceTopics.isEmpty ? Turn.waiting : .due }
+        var waitingFor: [ExactString: [Int]] = [:]
+        for (index, subtopology) in all.enumerated() {
+            for topic in subtopology.repartitionSourceTopics {
+                waitingFor[topic.name, default: []].append(index)
+                if topic.partitions != 0 { turns[index] = .due }
             }
-            if waiting.count == before { break }
+        }
+        for _ in 0..<Self.maximumRounds {
+            guard let first = turns.firstIndex(of: .due) else { break }
+            for index in first..<all.count where turns[index] == .due {
+                turns[index] = .done
+                let known =
+                    all[index].sourceTopics.map(partitions)
+                    + all[index].repartitionSourceTopics.compactMap { counts[$0.name] }
+                let widest = known.max()
+                for topic in all[index].repartitionSinkTopics where counts[topic] == nil {
+                    counts[topic] = widest
+                    for reader in waitingFor[topic] ?? [] where turns[reader] == .waiting {
+                        turns[reader] = .due
+                    }
+                }
+            }
         }
         return counts
     }
