@@ -86,6 +86,14 @@ struct StreamsTopologyTests {
         }
     }
 
+    @Test("a status that names a member with the longest id can still be read")
+    func longStatus() throws {
+        var request = StreamsClient(String(repeating: "m", count: 32_767), in: "p").request
+        request.shutdownApplication = true
+        let status = try ConsumerScenario.ofStreams().send(request).response.status
+        #expect(status?.map(\.statusCode) == [4] && status?[0].statusDetail.fitsRecord == true)
+    }
+
     @Test("topologies that can never work are refused")
     func invalid() throws {
         var (counted, misjoined) = (

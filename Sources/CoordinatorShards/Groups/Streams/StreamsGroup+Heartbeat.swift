@@ -188,7 +188,9 @@ extension StreamsGroup {
         if let delay { add(.assignmentDelayed, "The assignment waits for \(delay.rawValue).") }
         if let obstacle = change.plan?.obstacle { all.append(obstacle) }
         if let requester = shutdownRequester ?? (change.asksForShutdown ? member.id : nil) {
-            add(.shutdown, "Member \(requester) has failed, and asks all instances to shut down.")
+            // An id may be as long as the longest string that clients can read.
+            let name = String(decoding: requester.utf8.prefix(300), as: UTF8.self)
+            add(.shutdown, "Member \(name) has failed, and asks all instances to shut down.")
         }
         return all
     }
