@@ -182,6 +182,18 @@ struct ZooKeeperFieldTests {
         #expect(field.zooKeeper.znodes == before)
     }
 
+    @Test("so is one where Kafka has run since Apus did", arguments: [true, false])
+    func kafkaSince(isWiped: Bool) throws {
+        let field = try ZooKeeperField(of: 1)
+        try field.formOneCluster()
+        try field.stop(field.brokers)
+        if isWiped { field.wipe(field.brokers) }
+        for path in ["/controller_epoch", "/controller"] { field.zooKeeper["/kafka" + path] = "1" }
+        let before = field.zooKeeper.znodes
+        try field.expectRefusal(of: field.brokers[0], "docs/operating/migration.md")
+        #expect(field.zooKeeper.znodes == before)
+    }
+
     @Test("a log directory of Kafka with ZooKeeper is left as it is", arguments: [true, false])
     func kafkaDirectory(hasIDs: Bool) throws {
         let field = try ZooKeeperField(of: 1, hasIDs: hasIDs)

@@ -13,7 +13,8 @@ extension MeetingMachine {
     mutating func act(on survey: Survey) -> [ZooKeeperRequest] {
         if question == nil, own.clusterID == nil { return [] }
         if let path = survey.traceOfKafka {
-            if survey.record == nil {
+            // Kafka adopts the id in a record that Apus left, so the record alone proves nothing.
+            if survey.record == nil || path == paths.controllerEpoch {
                 object(
                     "ZooKeeper at \(settings.name) holds the state of a Kafka cluster (\(path)), which Apus "
                         + "cannot take over, and nothing was changed there. To keep that cluster, "
