@@ -37,6 +37,14 @@ struct ZooKeeperEra {
     private mutating func translate() {
         let (connect, roles) = (ZooKeeperConfiguration.key, "process.roles")
         let hasQuorum = Self.quorumKeys.contains { given[$0] != nil }
+        if given[connect] == nil, given[roles] == nil, !hasQuorum,
+            let stray = properties.last(where: { $0.key.hasPrefix("zookeeper.") })
+        {
+            refuse(
+                stray.key,
+                "\(connect) names no server, so this broker would be a cluster of its own: set it, "
+                    + "or remove \(stray.key.printable)")
+        }
         if given[connect] == nil || given[roles] != nil && hasQuorum {
             return ignore(ConfigurationKey.zooKeeperKeys.map(\.name))
         }

@@ -101,6 +101,8 @@ struct ZooKeeperSettingsTests {
             ("zookeeper.ssl.client.enable=yes", "TLS to ZooKeeper"),
             ("zookeeper.metadata.migration.enable=true", "migration.md"),
             ("process.roles=broker,controller", "both set"),
+            ("zookeeper.connect=", "a cluster of its own"),
+            ("zookeeper.connect=\nzookeeper.connection=z", "remove zookeeper.connection"),
             ("broker.id.generation.enable=false", "no broker.id"),
             ("zookeeper.connect=a/x/", "not a valid chroot"), ("zookeeper.connect=/x", "no server"),
             ("zookeeper.connect=a:1/x,b:1/x", "comes once"), ("zookeeper.connect=a:b", "the port"),

@@ -22,7 +22,7 @@ struct NodePrincipalTests {
         ] as [(String, Bool, [String])])
     func admitted(connect: String, hasLogin: Bool, users: [String]) throws {
         var settings = hasLogin ? Self.login : [:]
-        settings["zookeeper.connect"] = connect
+        if !connect.isEmpty { settings["zookeeper.connect"] = connect }
         settings["authorizer.class.name"] =
             "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
         settings["allow.everyone.if.no.acl.found"] = "true"
