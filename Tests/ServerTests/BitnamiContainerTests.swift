@@ -144,4 +144,18 @@ struct BitnamiContainerTests {
         #expect(
             try fixture.load().warnings.contains { $0.contains("the data of an earlier image") })
     }
+
+    @Test("opens it without ZooKeeper, unless its cluster has met there")
+    func earlierVolumeAndZooKeeper() throws {
+        let fixture = try ContainerFixture(["KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0"])
+        let id = try fixture.clusterID()
+        fixture.container.variables["KAFKA_CFG_ZOOKEEPER_CONNECT"] = "127.0.0.1:1"
+        fixture.container.variables["KAFKA_CFG_BROKER_ID"] = "0"
+        let (configuration, warnings) = try fixture.load()
+        try #require(configuration.zooKeeper == nil)
+        #expect(warnings.contains { $0.hasPrefix("zookeeper.connect has no effect") })
+        #expect(try fixture.clusterID() == id)
+        try fixture.write("9792\n", to: "data/quorum-port")
+        #expect(try fixture.load().configuration.zooKeeper != nil)
+    }
 }

@@ -1,9 +1,11 @@
+internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusSettings
 
 extension BitnamiImage {
     /// Keeps the data of an earlier image in use. That image ignored Bitnami's variables, so its
-    /// data is in Apache's directory, and may belong to a node with another id.
+    /// data is in Apache's directory, and may belong to a node with another id that has never met
+    /// others at ZooKeeper.
     ///
     /// - Parameter given: `settings` with the values of config providers.
     func keepingEarlierVolume(
@@ -15,12 +17,24 @@ extension BitnamiImage {
                 $0 != paths.data && files.mayHave("\($0)/\(MetaProperties.fileName)")
             })
         else { return settings }
+        var settings = settings
+        let hasMet = files.mayHave("\(paths.data)/\(QuorumPort.fileName)")
+        // A node that was stopped before it could write that file has no records yet.
+        if given["zookeeper.connect"] != nil, given["process.roles"] == nil, !hasMet,
+            (try? MetadataLog.hasRecords(in: "\(paths.data)/\(MetadataLog.partition)", files))
+                == true
+        {
+            settings.removeAll { $0.key.hasPrefix("zookeeper.") }
+            warnings.append(
+                "zookeeper.connect has no effect: \(paths.data) holds a cluster that was formed without "
+                    + "it. To meet other brokers at ZooKeeper, use an empty volume")
+        }
         var kept: [(key: String, value: String)] = []
         if !wanted.contains(paths.data) { kept.append(("log.dirs", paths.data)) }
         // Among several nodes the id cannot change, and the start says what is wrong with it.
         let voters = ConfigurationText.list(given["controller.quorum.voters"] ?? "")
         let ids = settings.filter { ["node.id", "broker.id"].contains($0.key) }
-        if voters.count <= 1, given["process.roles"]?.contains("controller") ?? true,
+        if !hasMet, voters.count <= 1, given["process.roles"]?.contains("controller") ?? true,
             ids.contains(where: { $0.origin.hasPrefix(Self.prefix) && $0.value != "\(meta.nodeID)" }
             )
         {

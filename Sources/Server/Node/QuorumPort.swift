@@ -8,7 +8,8 @@ internal import ApusSettings
 /// stays bound, and refuses connections, until `release`.
 final class QuorumPort: Sendable {
     /// In the metadata log's directory. With it, a cluster on arbitrary ports restarts without ZooKeeper.
-    private static let fileName = "quorum-port"
+    /// It also shows that a directory's cluster met at ZooKeeper.
+    static let fileName = "quorum-port"
 
     let number: UInt16
     private let home: String
@@ -21,7 +22,8 @@ final class QuorumPort: Sendable {
         let listener = configuration.controllerListeners[0]
         home = configuration.metadataLogDirectory
         let text = try? world.files.readText("\(home)/\(Self.fileName)", limit: 64).trimmed
-        let usual = [listener.port, text.flatMap { UInt16($0) } ?? 0].filter { $0 != 0 }
+        let last = text.flatMap { UInt16($0) } ?? 0
+        let usual = [listener.port, last].filter { $0 != 0 }
         let isGiven = listener.port != 0 && configuration.addresses.impliedListenerModel == nil
         do throws(NetworkError) {
             let own = try network.companion("port")
@@ -36,7 +38,7 @@ final class QuorumPort: Sendable {
         } catch {
             throw StartError(error)
         }
-        isNew = !usual.contains(number)
+        isNew = number != last
         if listener.port != 0, number != listener.port {
             world.log(
                 .warn, "port \(listener.port) is in use, so the controller listener takes \(number)"
