@@ -83,6 +83,28 @@ struct BitnamiContainerTests {
         #expect(try fixture.load().configuration.initialUsers.isEmpty)
     }
 
+    @Test(
+        "does not start with a password that was not meant",
+        arguments: [
+            (["KAFKA_CLIENT_PASSWORDS="], "is empty"),
+            (["KAFKA_CLIENT_PASSWORDS_FILE=/dev/null"], "KAFKA_CLIENT_PASSWORDS"),
+            (["KAFKA_OPTS=-Djava.security.auth.login.config=/missing"], "/missing"),
+            (["KAFKA_CLIENT_PASSWORDS=${e:A}", "KAFKA_CONFIG_PROVIDERS=e"], "_FILE"),
+        ])
+    func unmeantPassword(variables: [String], reason: String) throws {
+        let problems = try ContainerFixture([Self.secured] + variables).problems
+        #expect(problems.contains { $0.contains(reason) }, "\(problems)")
+    }
+
+    @Test("has no default user beside sasl.scram.initial.user")
+    func initialUser() throws {
+        let fixture = try ContainerFixture([
+            Self.secured, "KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+            "KAFKA_SASL_SCRAM_INITIAL_USER=ann", "KAFKA_SASL_SCRAM_INITIAL_PASSWORD=hush",
+        ])
+        #expect(try fixture.load().configuration.initialUsers.isEmpty)
+    }
+
     @Test("keeps the logins of clients, brokers and controllers apart")
     func roles() throws {
         let fixture = try ContainerFixture([

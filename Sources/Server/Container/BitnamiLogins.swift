@@ -15,6 +15,8 @@ struct BitnamiLogins {
     private(set) var settings: [Property] = []
     private(set) var scramUsers: [InitialUser] = []
     private(set) var warnings: [String] = []
+    /// Password variables that are set, but empty. That is a mistake, not a wish for the default.
+    private var emptyVariables: [String] = []
     private let variables: ContainerVariables
     private let given: GivenSettings
     private let usesDefaults: Bool
@@ -28,6 +30,7 @@ struct BitnamiLogins {
         usesDefaults =
             (image.setsListeners || hasUsers) && !hasFile
             && !given.properties.contains { $0.key.hasSuffix("sasl.jaas.config") }
+            && given["sasl.scram.initial.user"] == nil
         let listeners = given.saslListenerNames
         let isBroker = given["process.roles"]?.contains("broker") ?? true
         if listeners.isEmpty, isBroker, hasUsers {
@@ -60,6 +63,21 @@ struct BitnamiLogins {
         }
     }
 
+    /// Refuses passwords that would not be the ones that were meant.
+    func check() throws(ConfigurationProblems) {
+        if let name = emptyVariables.first {
+            throw ConfigurationProblems(lines: ["\(name) is empty: give it a password"])
+        }
+        if given["config.providers"] != nil,
+            let user = scramUsers.first(where: { ProvidedSettings.hasReference($0.password) })
+        {
+            throw ConfigurationProblems(lines: [
+                "the password of \(user.name.printable) refers to a config provider, which works only in "
+                    + "settings: give the password itself, or use the variable that ends in _FILE"
+            ])
+        }
+    }
+
     private mutating func clients() throws(ConfigurationProblems) -> [InitialUser] {
         let (users, secrets) = ("KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS")
         guard usesDefaults || variables[users] != nil || variables[secrets] != nil else {
@@ -80,6 +98,7 @@ struct BitnamiLogins {
 
     private mutating func password(_ variable: String) -> String {
         if let password = variables[variable] { return password }
+        if variables.all[variable] != nil { emptyVariables.append(variable) }
         let warning = "\(variable) is not set, so Bitnami's public default password is in use"
         if !warnings.contains(warning) { warnings.append(warning) }
         return Self.defaultPassword

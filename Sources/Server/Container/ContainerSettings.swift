@@ -60,6 +60,13 @@ struct ContainerSettings: Sendable {
         return JavaOptions("\(text) -Djava.security.auth.login.config=\(path)")
     }
 
+    /// True also for a file that is named and missing, unless it is the one that Bitnami's image writes.
+    private var hasOwnLoginFile: Bool {
+        guard let path = javaOptions.loginFile else { return false }
+        return files.mayHave(path)
+            || !(path.hasPrefix("/opt/bitnami/") && path.hasSuffix("/kafka_jaas.conf"))
+    }
+
     /// All settings of the node.
     func settings(file: [Property], overrides: [Property]) throws(ConfigurationProblems) -> Outcome
     {
@@ -85,7 +92,8 @@ struct ContainerSettings: Sendable {
             try bitnami.check(given, &outcome.warnings)
             let logins = try BitnamiLogins(
                 bitnami, beside: given,
-                hasFile: !file.isEmpty || javaOptions.loginFile.map(files.mayHave) == true)
+                hasFile: !file.isEmpty || hasOwnLoginFile)
+            try logins.check()
             let all = outcome.settings.replacing(
                 try bitnami.tlsSettings(beside: given) + logins.settings)
             outcome.warnings += logins.warnings
