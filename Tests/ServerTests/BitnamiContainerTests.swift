@@ -151,6 +151,18 @@ struct BitnamiContainerTests {
         #expect(try fixture.value("listener.name.sasl_ssl.ssl.client.auth") == "requested")
     }
 
+    @Test("does not weaken KAFKA_SSL_CLIENT_AUTH", arguments: ["none", "required"])
+    func stricterSetting(wish: String) throws {
+        let values = try ContainerFixture([
+            "KAFKA_LISTENERS=SSL://:1,SASL_SSL://:2", "KAFKA_SSL_KEYSTORE_LOCATION=/store",
+            "KAFKA_SSL_CLIENT_AUTH=required", "KAFKA_TLS_CLIENT_AUTH=\(wish)",
+            "KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+        ]).load().configuration.layers.values
+        for name in ["SSL", "SASL_SSL"] {
+            #expect(values.text("ssl.client.auth", of: name) == "required")
+        }
+    }
+
     @Test("opens the volume of an earlier image, which ignored its variables")
     func earlierVolume() throws {
         let fixture = try ContainerFixture(["KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0"])

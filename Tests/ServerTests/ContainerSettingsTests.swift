@@ -110,6 +110,7 @@ struct ContainerSettingsTests {
             ["ALLOW_PLAINTEXT_LISTENER=no"], ["KAFKA_AUTHORIZER_CLASS=a.B"],
             ["KAFKA_CFG_SSL_CLIENT_AUHT=required"],
             ["KAFKA_LISTENER_NAME_OTHER_SSL_CLIENT_AUTH=required"],
+            ["KAFKA_TLS_OTHER_CLIENT_AUTH=required"],
             ["KAFKA_CFG_SSL_CLIENT_AUTH=required", "KAFKA_SSL_CLIENT_AUTH=none"],
             ["KAFKA_CFG_AUTHORIZER_CLASS_NAME=a.B"], ["KAFKA_CLIENT_PASSWORDS_FILE=/missing"],
             ["KAFKA_ZOOKEEPER_PROTOCOL=SASL", "KAFKA_CFG_ZOOKEEPER_CONNECT=localhost:1"],

@@ -117,9 +117,22 @@ struct BitnamiImage: Sendable {
                 "ALLOW_PLAINTEXT_LISTENER forbids it, but no listener has TLS or a login"
             ])
         }
+        let known = (given.listenerNames + given.mappedListenerNames).map(Self.clientAuth)
+        for (name, value) in variables.all.sorted(by: { $0.key < $1.key })
+        where name.hasPrefix("KAFKA_TLS_") && name.dropFirst(10).hasSuffix("_CLIENT_AUTH")
+            && !["", "none"].contains(value) && !known.contains(name)
+        {
+            throw ConfigurationProblems(lines: [
+                "\(name.printable) matches no listener, so it would protect none: correct or remove it"
+            ])
+        }
         if (try? files.list(paths.bitnamiScripts))?.isEmpty == false {
             warnings.append("the scripts in \(paths.bitnamiScripts) are not run")
         }
+    }
+
+    private static func clientAuth(of listener: String) -> String {
+        "KAFKA_TLS_\(listener.uppercased())_CLIENT_AUTH"
     }
 
     /// The stores in the folder `certs`, and who must show a certificate. Fills in what is not set.
@@ -134,14 +147,21 @@ struct BitnamiImage: Sendable {
             }
         }
         var settings = try storeSettings(needsKeyStore: !hasStores, given)
-        let general =
-            variables["KAFKA_TLS_CLIENT_AUTH"]
-            ?? (setsListeners || !hasStores ? given["ssl.client.auth"] ?? "required" : nil)
+        let wishes = [variables["KAFKA_TLS_CLIENT_AUTH"], given["ssl.client.auth"]].compactMap {
+            $0
+        }
+        let applies = variables["KAFKA_TLS_CLIENT_AUTH"] != nil || setsListeners || !hasStores
+        let strictest = ["required", "requested"].first(where: wishes.contains) ?? wishes.first
+        let general = applies ? strictest ?? "required" : nil
+        // In Kafka the general value does not apply to SASL_SSL. Here it does, and a variable of
+        // another image keeps that meaning.
+        let origin = given.properties.last { $0.key == "ssl.client.auth" }?.origin
+        let ofLogins =
+            origin == "KAFKA_SSL_CLIENT_AUTH" || general == nil ? nil : "none"
         for listener in listeners {
-            let own = "KAFKA_TLS_\(listener.uppercased())_CLIENT_AUTH"
-            // In Kafka the general value does not apply to SASL_SSL.
+            let own = Self.clientAuth(of: listener)
             let isSSL = given.securityProtocol(of: listener) == "ssl"
-            guard let value = variables[own] ?? general.map({ isSSL ? $0 : "none" }) else {
+            guard let value = variables[own] ?? (isSSL ? general : ofLogins) else {
                 continue
             }
             settings.append(
