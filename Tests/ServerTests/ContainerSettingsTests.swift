@@ -133,6 +133,15 @@ struct ContainerSettingsTests {
                 == "A required;")
     }
 
+    @Test("no open controller listener is added beside a secured one")
+    func noOpenController() throws {
+        let problems = try ContainerFixture([
+            "KAFKA_ADVERTISED_LISTENERS=SSL://a:1", "KAFKA_SSL_KEYSTORE_LOCATION=/store",
+            "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+        ]).problems
+        #expect(problems.contains { $0.contains("CONTROLLER, which is not in listeners") })
+    }
+
     @Test("what confluent-local assumes need not be set")
     func confluentLocal() throws {
         let configuration = try ContainerFixture([

@@ -69,6 +69,11 @@ struct ContainerDefaults {
         let voters = ConfigurationText.list(given["controller.quorum.voters"] ?? "")
         let port = voters.first { $0.hasPrefix(id + "@") }?.split(separator: ":").last
         guard named != nil || port != nil && voters.count > 1 else { return nil }
+        // Beside secured listeners, an open one has to be asked for.
+        let isOpen = names.allSatisfy {
+            given.securityProtocol(of: $0.lowercased()).hasPrefix("plaintext")
+        }
+        guard isOpen || given.mappedListenerNames.contains(name.lowercased()) else { return nil }
         return (name, port.map(String.init) ?? Self.controllerPort)
     }
 
