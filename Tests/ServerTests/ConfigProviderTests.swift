@@ -72,6 +72,15 @@ struct ConfigProviderTests {
             "\(problems)")
     }
 
+    @Test("a container's listener follows from a variable of a Kubernetes service")
+    func serviceVariable() throws {
+        let fixture = try node()
+        fixture.container.variables["POD_SERVICE_PORT"] = "9095"
+        fixture.container.variables["KAFKA_ADVERTISED_LISTENERS"] =
+            "PLAINTEXT://a:${env:POD_SERVICE_PORT}"
+        #expect(try fixture.load().configuration.listeners.map(\.port) == [9095])
+    }
+
     @Test("a description shows a number, but no text")
     func described() throws {
         let entries = try node("node.id=${env:POD_ID}", "broker.rack=${env:POD_SECRET}").load()

@@ -37,10 +37,13 @@ struct ContainerSettings: Sendable {
     let paths: ContainerPaths
     let files: any FileSystem
     let bitnami: BitnamiImage?
+    /// For config providers, which also see the variables of Kubernetes' services.
+    private let environment: [String: String]
 
     init(variables: [String: String], paths: ContainerPaths, files: any FileSystem)
         throws(ConfigurationProblems)
     {
+        environment = variables
         let given = ContainerVariables(variables)
         bitnami = try BitnamiImage(given, paths: paths, files: files)
         (self.variables, self.paths, self.files) = (bitnami?.variables ?? given, paths, files)
@@ -106,7 +109,7 @@ struct ContainerSettings: Sendable {
 
     /// With the values of config providers. `ConfigurationLoader` reports those that are missing.
     private func resolved(_ properties: [Property]) -> GivenSettings {
-        GivenSettings(ProvidedSettings(properties, files: files) { variables.all[$0] }.properties)
+        GivenSettings(ProvidedSettings(properties, files: files) { environment[$0] }.properties)
     }
 
     /// Gives each setting of one listener that listener's name, and drops those of other nodes,
