@@ -7,7 +7,7 @@ replicas: 3
 # The first pods are also controllers: 1, 3 or 5. It cannot change after the installation.
 controllers: 3
 
-# Further lines of server.properties. They count over the chart's.
+# Further lines of server.properties. They count over the chart's, but super.users and config.providers add to them.
 settings: {}
 
 auth:

@@ -128,6 +128,7 @@ class ControlPlane:
         )
         said = result.stdout + result.stderr
         assert (refused_with in said) if refused_with else result.returncode == 0, said
+        return said
 
 
 class Load(threading.Thread):
@@ -237,6 +238,10 @@ class Trial:
     def lint(self):
         """helm lint passes, and the API server accepts the chart with other values too"""
         self.api.helm("lint", "--strict", CHART)
+        own = 'settings={"super.users":["User:a","User:b"],"config.providers":"env"}'
+        rendered = self.api.helm("template", CHART, "--kube-version=1.30.0", "--set-json", own)
+        assert "super.users=User:admin;User:node;User:a;User:b\n" in rendered, rendered
+        assert "config.providers=secrets,env\n" in rendered, rendered
         values = "auth.enabled=false,replicas=1,controllers=1,storage.className=fast"
         self.api.helm(
             "install", "other", CHART, "--set", values, "-n", "other", "--create-namespace"

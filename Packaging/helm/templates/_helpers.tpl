@@ -58,7 +58,12 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 {{- range $name, $value := .Values.settings }}
 {{- /* A large number would be printed with an exponent. */}}
-{{- $_ := set $settings $name (kindIs "float64" $value | ternary (toJson $value) $value) }}
+{{- $value = kindIs "float64" $value | ternary (toJson $value) $value }}
+{{- /* The nodes need the chart's own entries of these two. */}}
+{{- $separator := get (dict "super.users" ";" "config.providers" ",") $name }}
+{{- if kindIs "slice" $value }}{{ $value = join ($separator | default ",") $value }}{{ end }}
+{{- if $separator }}{{ $value = list (get $settings $name) $value | compact | join $separator }}{{ end }}
+{{- $_ := set $settings $name $value }}
 {{- end }}
 {{- range $name, $value := $settings }}
 {{ $name }}={{ $value }}
