@@ -44,7 +44,7 @@ package final class LogDirectory: Sendable {
     }
 
     package static let lockName = ".lock"
-    package static let markerName = ".kafka_cleanshutdown"
+    package static let markerName = CleanShutdownMarker.fileName
 
     private init(
         context: DirectoryContext, checkpoints: DirectoryCheckpoints, commits: GroupCommit,

@@ -1,6 +1,23 @@
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
+extension JournalFile {
+    /// The runs that fit their segments and are missing there, by the segment's path in the log directory.
+    func lostRuns(in root: String, _ files: any FileSystem) throws(FileError) -> [String: [Run]] {
+        var found: [String: [Run]] = [:]
+        for (id, runs) in segments {
+            // The segment's own reader gets the error.
+            guard let file = try? files.open(root + "/" + id.path, .read) else { continue }
+            var size = try file.size()
+            for run in runs where run.compare(with: file, size: size) == .lost {
+                found[id.path, default: []].append(run)
+                size = max(size, run.end)
+            }
+        }
+        return found
+    }
+}
+
 extension JournalFile.Run {
     /// How a segment's file compares with a run of the journal.
     enum Comparison {

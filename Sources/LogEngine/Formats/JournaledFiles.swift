@@ -52,18 +52,11 @@ package final class JournaledFiles: FileSystem {
     }
 
     private func findLosses(in root: String) throws(FileError) -> Losses {
-        guard let journal = try JournalFile.read(in: root, inner) else { return Losses() }
-        var found = Losses(generation: journal.generation)
-        for (id, runs) in journal.segments {
-            // The segment's own reader gets the error.
-            guard let file = try? inner.open(root + "/" + id.path, .read) else { continue }
-            var size = try file.size()
-            for run in runs where run.compare(with: file, size: size) == .lost {
-                found.runs[id.path, default: []].append(run)
-                size = max(size, run.end)
-            }
-        }
-        return found
+        guard let journal = try JournalFile.read(in: root, inner),
+            // An earlier release has used the directory since, so the next owner will not replay the journal.
+            try inner.attributes(root + "/" + CleanShutdownMarker.fileName) == nil
+        else { return Losses() }
+        return Losses(generation: journal.generation, runs: try journal.lostRuns(in: root, inner))
     }
 
     /// The log directory of a segment, and the segment's path in it.

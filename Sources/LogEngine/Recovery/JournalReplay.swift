@@ -17,18 +17,39 @@ struct JournalReplay {
             try files.attributes(context.path + "/" + JournalFile.directoryName) != nil
         }
         guard exists else { return }
-        if isClean {
-            // The journal is removed before the marker is written.
-            context.world.log(
-                .error,
-                "\(path) is dropped, because an earlier release has used the directory since. If that "
-                    + "followed a power cut, acknowledged records may be lost")
-        } else if let journal = try context.reading({ () throws(FileError) in
+        let journal = try context.reading { () throws(FileError) in
             try JournalFile.read(in: context.path, files)
-        }) {
-            try replay(journal)
+        }
+        if let journal {
+            // The journal is removed before the marker is written, so with both it is out of date.
+            if isClean { try drop(journal) } else { try replay(journal) }
         }
         try Journal.remove(from: context)
+    }
+
+    /// Keeps a copy if the segments lack records of the journal. Only the operator knows whether a power cut
+    /// has taken those, or the earlier release has removed them on purpose.
+    private func drop(_ journal: JournalFile) throws(LogError) {
+        let reason = "\(path) is dropped, because an earlier release has used the directory since"
+        let lost = try context.reading { () throws(FileError) in
+            try journal.lostRuns(in: context.path, files)
+        }
+        if lost.isEmpty {
+            return context.world.log(
+                .error, reason + ". If that followed a power cut, acknowledged records may be lost")
+        }
+        let copy = context.path + "/" + JournalFile.directoryName + ".dropped"
+        try context.writing { () throws(FileError) in
+            try files.replaceDurably(
+                copy, with: try files.readAll(path, limit: JournalFile.sizeLimit),
+                directory: context.path)
+        }
+        context.world.log(
+            .error,
+            reason
+                + ". It has records that \(lost.count) segments lack, and is kept as \(copy). If a "
+                + "power cut has taken them, see docs/operating/durability.md before anything is appended"
+        )
     }
 
     private func replay(_ journal: JournalFile) throws(LogError) {
