@@ -37,10 +37,12 @@ struct CostsScenario: Scenario {
         /// Without any, the operation is only reported.
         var thresholds: [Double] {
             switch self {
-            case .produce: [11_350, 1, 130]
-            case .loneProduce, .replicate: []
-            case .guardedProduce: [13_500, 1, 130]
-            case .fetch: [23_200, 14, 1530]
+            // Requests that share an append are copied for it, and how many do varies.
+            case .produce: [11_350, 1, 1400]
+            case .guardedProduce: [13_500, 1, 1400]
+            case .loneProduce: [16_200, 1, 130]
+            case .replicate: []
+            case .fetch: [18_800, 11.5, 1530]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
