@@ -95,7 +95,7 @@ struct FetchOutcome {
 
     mutating func add(_ target: FetchTarget, of partition: Partition?, _ refusal: Refusal) {
         hasAnyError = true
-        // A consumer keeps asking for a topic that was deleted, beside others: that is no news.
+        // A consumer keeps asking for a deleted topic beside others, so that does not end the wait.
         if partition != nil || !refusal.isOfUnknownTopic { hasError = true }
         targets.append(target)
         targets[targets.count - 1].isSettled = false
@@ -114,7 +114,7 @@ struct FetchOutcome {
 
     /// Chooses what goes into the response, counts it, and notes it in `targets`. Once, before it is sent.
     ///
-    /// - Parameter isIncremental: leaves out what is no news.
+    /// - Parameter isIncremental: leaves out partitions that have not changed.
     mutating func noteSent(
         to client: UInt64, isIncremental: Bool, suspect: (Partition, Offset) -> Void
     ) {
