@@ -1,10 +1,8 @@
-internal import ApusPrimitives
-
 /// Timestamps as people write them: `2023-11-14T22:13:20.000Z`, always UTC.
-enum UTCTime {
+package enum UTCTime {
     private static let millisecondsInDay: Int64 = 86_400_000
 
-    static func text(_ time: Timestamp) -> String {
+    package static func text(_ time: Timestamp) -> String {
         let (days, inDay) = time.rawValue.floorDivided(by: millisecondsInDay)
         let (year, month, day) = date(days)
         func padded(_ number: Int64, _ width: Int) -> String {
@@ -17,11 +15,11 @@ enum UTCTime {
     }
 
     /// What `parse` takes, for whoever gave something else.
-    static let expected = "milliseconds since 1970 or 2024-05-01T10:30:00Z"
+    package static let expected = "milliseconds since 1970 or 2024-05-01T10:30:00Z"
 
     /// Milliseconds since 1970, or a date, or a date and a time: `2024-05-01`,
     /// `2024-05-01T10:30`, `2024-05-01T10:30:00.250Z`. nil for anything else.
-    static func parse(_ text: String) -> Timestamp? {
+    package static func parse(_ text: String) -> Timestamp? {
         if let milliseconds = Int64(text) { return Timestamp(milliseconds) }
         let halves = (text.hasSuffix("Z") ? text.dropLast() : text[...])
             .split(separator: "T", omittingEmptySubsequences: false)
