@@ -118,6 +118,10 @@ package protocol Connection: AnyObject, Sendable {
     /// place. For who makes a long answer piece by piece.
     func whenSent(_ body: @escaping @Sendable () -> Void)
 
+    /// Goes on with TLS, as the client of `host`, in a tunnel that a proxy has opened. Nothing may be under way in
+    /// either direction. Returns false if it cannot.
+    func startTLS(_ context: TLSContext, host: String) -> Bool
+
     /// Reads no more, sends what is queued and what reserved places still get, then closes.
     func finish(_ reason: String)
 
@@ -201,6 +205,7 @@ extension Connection {
     package var peerCertificateName: String? { nil }
     package var hasMoreInput: Bool { false }
     package func limitFrames(to _: Int?) {}
+    package func startTLS(_: TLSContext, host _: String) -> Bool { false }
     package func complete(_ slot: ReplySlot, withFrame frame: Bytes) {
         complete(slot, with: [.bytes(frame)])
     }

@@ -43,9 +43,9 @@ import Testing
     func bodies(response: String) throws {
         for scheme in ["http", "https"] { #expect(try get(response, scheme: scheme) == "hello") }
         var parser = HTTPResponseParser(byteLimit: 5)
-        let byteByByte =
-            try response.utf8.compactMap { try parser.take([$0]) }.first ?? parser.bodyAtClose
-        #expect(byteByByte == Array("hello".utf8))
+        let replies = try response.utf8.compactMap { try parser.take(Bytes([$0])) }
+        let byteByByte = replies.first ?? parser.takeClose(isOrderly: true)
+        #expect(byteByByte?.body.text == "hello")
     }
 
     @Test("a long document comes whole over TLS")

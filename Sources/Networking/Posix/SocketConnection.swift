@@ -167,6 +167,13 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         }
     }
 
+    func startTLS(_ context: TLSContext, host: String) -> Bool {
+        home.requireCurrent()
+        guard isOpen, tls == nil, output.isEmpty else { return false }
+        tls = context.open(descriptor, host: host)
+        return tls != nil
+    }
+
     // MARK: ReadinessSource
 
     var peerCertificateName: String? { tls?.peerName }

@@ -97,34 +97,37 @@ enum SecurityTargets {
     private static let bodyLimit = 32
 
     private static let responses: FuzzTarget = target(
-        "http", about: "read an issuer's HTTP responses, whole and byte by byte",
+        "http", about: "read HTTP responses, whole and byte by byte",
         examples: {
             let texts: [String] = [
                 "HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\nhello world",
                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\nhi\r\n0\r\n\r\n",
                 "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 200 OK\r\nServer: a\r\n\r\nuntil the end",
+                "HTTP/1.1 404 Not Found\r\nDate: a\r\nDate: b\r\nContent-Length: 2\r\n\r\nno",
+                "HTTP/1.1 206 Partial\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nA: b\r\n\r\n",
+                "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n",
             ]
             return texts.map { Bytes($0) }
         },
         accepts: { bytes throws(FuzzTarget.Broken) in
-            let whole = body(of: [bytes.array])
-            let pieces: [[UInt8]] = bytes.array.map { [$0] }
-            guard whole == body(of: pieces) else {
-                throw FuzzTarget.Broken(description: "the body depends on how the bytes arrive")
+            let whole = reply(to: [bytes])
+            let pieces = (0..<bytes.count).map { bytes.slice($0..<$0 + 1) }
+            guard whole == reply(to: pieces) else {
+                throw FuzzTarget.Broken(description: "the reply depends on how the bytes arrive")
             }
-            if let whole, whole.count > bodyLimit {
+            if let whole, whole.isSuccess, whole.body.count > bodyLimit {
                 throw FuzzTarget.Broken(description: "a body beyond the limit is accepted")
             }
             return whole != nil
         })
 
-    private static func body(of pieces: [[UInt8]]) -> [UInt8]? {
+    private static func reply(to pieces: [Bytes]) -> HTTPReply? {
         var parser = HTTPResponseParser(byteLimit: bodyLimit)
         do {
             for piece in pieces {
                 if let complete = try parser.take(piece) { return complete }
             }
-            return parser.bodyAtClose
+            return parser.takeClose(isOrderly: true)
         } catch {
             return nil
         }

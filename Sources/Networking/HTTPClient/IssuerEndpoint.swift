@@ -39,6 +39,7 @@ package struct IssuerEndpoint: Sendable {
         {
             advice = "; for an issuer, that is an option in sasl.jaas.config"
         }
-        return HTTPFailure(failure.description + advice, status: failure.status)
+        return HTTPFailure(
+            failure.description + advice, cause: failure.cause, status: failure.status)
     }
 }

@@ -3,9 +3,9 @@ package struct HTTPAddress: Hashable, Sendable {
     package let endpoint: Endpoint
     package let isEncrypted: Bool
     /// Host and port as the URL has them.
-    let authority: String
+    package let authority: String
     /// Path and query.
-    let target: String
+    package let target: String
 
     /// - Throws: a sentence without the URL, which may hold a password.
     package init(_ url: String) throws(HTTPFailure) {
@@ -34,19 +34,35 @@ package struct HTTPAddress: Hashable, Sendable {
         else { throw malformed }
         endpoint = Endpoint(host: String(host), port: port)
     }
-}
 
-/// Why a document was not fetched, as a sentence for the operator.
-package struct HTTPFailure: Error, Sendable, CustomStringConvertible {
-    package let description: String
-    /// The response's status, if that is the reason.
-    let status: Int?
-
-    init(_ description: String, status: Int? = nil) {
-        self.description = description
-        self.status = status
+    /// Percent-encodes all but letters, digits and `-._~` (RFC 3986), for a part of a path or a query.
+    package static func escaped(_ text: String, keepingSlashes: Bool = false) -> String {
+        let digits = Array("0123456789ABCDEF".utf8)
+        var escaped: [UInt8] = []
+        for byte in text.utf8 {
+            switch byte {
+            case 0x30...0x39, 0x41...0x5a, 0x61...0x7a, 0x2d, 0x2e, 0x5f, 0x7e: escaped.append(byte)
+            case 0x2f where keepingSlashes: escaped.append(byte)
+            default: escaped += [0x25, digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+            }
+        }
+        return String(decoding: escaped, as: UTF8.self)
     }
 
-    /// False if the server has refused the request itself, so that asking again is useless.
-    package var mayPass: Bool { status.map { $0 >= 500 || $0 == 408 || $0 == 429 } ?? true }
+    /// Undoes percent-encoding. nil if an escape is incomplete, or the result is not UTF-8.
+    package static func unescaped(_ text: some StringProtocol) -> String? {
+        var bytes: [UInt8] = []
+        var rest = Array(text.utf8)[...]
+        while let byte = rest.popFirst() {
+            guard byte == 0x25 else {
+                bytes.append(byte)
+                continue
+            }
+            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+            guard digits.count == 2 else { return nil }
+            bytes.append(UInt8(digits[0] << 4 | digits[1]))
+            rest.removeFirst(2)
+        }
+        return String(validating: bytes, as: UTF8.self)
+    }
 }
