@@ -14,6 +14,7 @@ extension Shell {
             workingDirectory: PosixProcess.workingDirectory() ?? ".",
             bootstrapServers: variable(ClusterOptions.variable), stop: stop,
             profile: folder.map { $0 + "/apus/client.properties" }, isLocked: hasLock)
+        shell.variables = PosixProcess.variables()
         shell.output.usesEscapes =
             isatty(STDOUT_FILENO) == 1 && variable("NO_COLOR") == nil && variable("TERM") != "dumb"
         if isatty(STDIN_FILENO) == 1 { shell.ask = askTerminal }

@@ -13,6 +13,8 @@ struct Shell {
     var bootstrapServers: String?
     /// `KAFKA_OPTS`, which may name a JAAS file.
     var javaOptions = JavaOptions("")
+    /// The environment, for the credentials of buckets and for proxies.
+    var variables: [String: String] = [:]
     /// Whether whatever goes on for long is to come to its end.
     var stop = StopRequest()
     /// Where the user's client settings are. The file need not exist.
