@@ -92,6 +92,10 @@ public struct ConsumerSettings: Sendable {
     /// For `apus`: a topic that is missing from the metadata is an error at once.
     package var failsOnMissingTopic = false
 
+    /// `nextBatch` also returns, with no records, when a position has moved past markers or aborted
+    /// records, or has been looked up.
+    package var reportsProgress = false
+
     /// For `transform`: see `ConsumerMachine+LoopCommits.swift`.
     var commitsInLoop = false
 

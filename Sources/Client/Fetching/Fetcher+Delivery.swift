@@ -34,7 +34,7 @@ extension Fetcher {
         }
         let freed = before - readers[turn].bufferedBytes
         if freed == 0 { return nil }
-        if readers[turn].isFinished { finishes += 1 }
+        if readers[turn].isFinished || settings.reportsProgress { finishes += 1 }
         if case .draining = readers[turn].state { needsAdvance = true }
         if let excess = excessBytes {
             excessBytes = excess - freed

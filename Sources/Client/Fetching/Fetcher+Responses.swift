@@ -83,7 +83,7 @@ extension Fetcher {
         _ place: Int, to found: LogPosition, into effects: inout [ConsumerEffect]
     ) {
         let partition = readers[place].partition
-        defer { if readers[place].isFinished { finishes += 1 } }
+        defer { if readers[place].isFinished || settings.reportsProgress { finishes += 1 } }
         guard readers[place].end != nil else {
             (readers[place].end, ends[partition]) = (found.offset, found.offset)
             return

@@ -53,7 +53,7 @@ struct Fetcher: Sendable {
     var turn = 0
     /// How much must be read from the buffers before fetching goes on; nil unless they are full.
     var excessBytes: Int?
-    /// Counts partitions that have reached their end.
+    /// Counts partitions that have reached their end, and with `reportsProgress` every fetch.
     var finishes = 0
     private var serial = 0
 

@@ -22,6 +22,18 @@ extension Kafka {
         return result
     }
 
+    /// Like `transaction(id:)`, for an id that several programs share as a lock. Each call takes a new
+    /// epoch, also after this client was fenced.
+    ///
+    /// When `body` starts, every earlier transaction of the id has committed or aborted. If the call
+    /// returns and `body` has written a record, nobody else had the id in between.
+    package func fencingTransaction(
+        id: String, isolation: isolated (any Actor)? = #isolation,
+        _ body: (KafkaTransaction) async throws -> Void
+    ) async throws {
+        try await transactionalProducer(id).run(fences: true, body)
+    }
+
     func transactionalProducer(_ id: String) throws -> TransactionalProducer {
         try part(TransactionalProducers.self) { TransactionalProducers() }.producer(
             for: id, of: self)

@@ -35,6 +35,12 @@ final class TransactionChannel: PartitionRegistry {
         return (identity, !machine.usesVersion2)
     }
 
+    /// Forgets the epoch and any unfinished transaction. The next `begin` fences whoever has the id,
+    /// and the coordinator ends that transaction.
+    func forgetEpoch() {
+        state.withLock { $0.machine = TransactionMachine(transactionalID: transactionalID) }
+    }
+
     func add(_ partitions: [TopicPartition]) async -> KafkaError? {
         await run { $0.add(partitions, by: cluster.deadline) }
     }

@@ -24,15 +24,17 @@ final class TransactionalProducer: Sendable {
     }
 
     /// Commits if `body` returns and all of its records are delivered. Otherwise aborts.
+    ///
+    /// - Parameter fences: whether to take a new epoch first, even from a successor.
     func run(
-        isolation: isolated (any Actor)? = #isolation,
+        fences: Bool = false, isolation: isolated (any Actor)? = #isolation,
         _ body: (KafkaTransaction) async throws -> Void
     ) async throws {
         guard !isBusy.exchange(true, ordering: .acquiring) else {
             throw KafkaError.transactionInUse(coordinator.transactionalID)
         }
         defer { isBusy.store(false, ordering: .releasing) }
-        let number = try await begin()
+        let number = try await begin(fences: fences)
         do {
             try await body(KafkaTransaction(self, number: number))
             try await commit(number)
@@ -63,8 +65,9 @@ final class TransactionalProducer: Sendable {
         }
     }
 
-    private func begin() async throws -> Int {
+    private func begin(fences: Bool) async throws -> Int {
         try await settle()
+        if fences { coordinator.forgetEpoch() }
         let unusable = producer.withState { $0.machine.needsNewEpoch ? $0.machine.identity : nil }
         let (identity, addsPartitions) = try await coordinator.begin(avoiding: unusable)
         return producer.withState {

@@ -100,6 +100,24 @@ struct TransactionScopeTests {
         }
     }
 
+    @Test("clients that share an id as a lock take it from each other", arguments: [1, 2] as [Int16])
+    func sharedID(version: Int16) async throws {
+        try await withTopic(transactionVersion: version) { cluster in
+            let (first, second) = (cluster.kafka(), cluster.kafka())
+            let error = try await failure {
+                try await first.fencingTransaction(id: "x") { transaction in
+                    try await transaction.send("lost", to: .text)
+                    try await second.fencingTransaction(id: "x") {
+                        try await $0.enqueue("second", to: .text)
+                    }
+                }
+            }
+            #expect(error?.kind == .fenced)
+            try await first.fencingTransaction(id: "x") { try await $0.enqueue("first", to: .text) }
+            try await expectLog(["lost", "abort", "second", "commit", "first", "commit"], cluster)
+        }
+    }
+
     @Test("a transaction outlasts restarts of its broker")
     func restart() async throws {
         let broker = try TestBroker(
