@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Settings of TLS, logins and access. Those of `ofListeners` may stand for one listener alone, as
 /// `listener.name.NAME.SETTING`; those of `ofMechanisms` also for one mechanism of it.
 extension ConfigurationKey {

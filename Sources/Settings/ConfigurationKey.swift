@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 
 // Configuration, from the text in a file to the typed values the server works with:
 // declarations (this type; `BrokerKeys+*.swift`, `TopicKeys.swift`, `GroupConfiguration.swift`; names taken without effect or

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Where a value comes from. The raw value is DescribeConfigs' code. What a topic or a group has
 /// itself wins; of the others a lower one wins over a higher.
 package enum ConfigurationSource: Int8, Sendable {

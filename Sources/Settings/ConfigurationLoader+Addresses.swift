@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import ApusSecurity
 
 /// Reads the settings that name listeners and addresses, and checks them against each other.

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPrimitives
 internal import ApusSecurity
 
 extension ConfigurationLoader {

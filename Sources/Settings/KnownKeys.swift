@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// Kafka's settings that the server does not act on, so that a server.properties written for Kafka
 /// is either served, with a word about what has no effect, or refused with the reason.
 package enum KnownKeys {

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The name of a broker setting that is given for one listener, `listener.name.LISTENER.SETTING`, or
 /// for one SASL mechanism of it, `listener.name.LISTENER.MECHANISM.SETTING`.
 ///

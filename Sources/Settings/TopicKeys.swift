@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 private let tiering = ConfigurationKey.Effect.none("tiered storage is not supported")
 
 extension ConfigurationKey {

@@ -100,7 +100,8 @@ struct TransactionScopeTests {
         }
     }
 
-    @Test("clients that share an id as a lock take it from each other", arguments: [1, 2] as [Int16])
+    @Test(
+        "clients that share an id as a lock take it from each other", arguments: [1, 2] as [Int16])
     func sharedID(version: Int16) async throws {
         try await withTopic(transactionVersion: version) { cluster in
             let (first, second) = (cluster.kafka(), cluster.kafka())

@@ -30,7 +30,7 @@ package enum ConfigurationText {
 
     /// An entry of a map, `key:value`, with both parts trimmed. The last colon counts, because the key may
     /// be an IPv6 address. nil if a part is missing.
-    static func pair(_ entry: String) -> (key: String, value: String)? {
+    package static func pair(_ entry: String) -> (key: String, value: String)? {
         guard let colon = entry.lastIndex(of: ":") else { return nil }
         let (key, value) = (
             trim(String(entry[..<colon])), trim(String(entry[colon...].dropFirst()))
@@ -69,7 +69,7 @@ package enum ConfigurationText {
 
     /// `value` times `factor`, held at the largest number. Negative values mean "no limit" in every
     /// unit and stay -1.
-    static func scale(_ value: Int64, by factor: Int64) -> Int64 {
+    package static func scale(_ value: Int64, by factor: Int64) -> Int64 {
         if factor == 1 { return value }
         if value < 0 { return -1 }
         let (product, overflow) = value.multipliedReportingOverflow(by: factor)

@@ -1,20 +1,18 @@
-internal import ApusPrimitives
-
 /// What the kernel says of this process, where it says so in `/proc`.
-struct ProcessUsage: Sendable, Equatable {
-    var residentBytes: UInt64
+package struct ProcessUsage: Sendable, Equatable {
+    package var residentBytes: UInt64
     /// Processor time in user and system mode, in hundredths of a second.
-    var processorHundredths: UInt64
+    package var processorHundredths: UInt64
     /// From the start of the machine to that of the process, in hundredths of a second.
-    var startedHundredths: UInt64
-    var openDescriptors: Int
-    var descriptorLimit: Int
+    package var startedHundredths: UInt64
+    package var openDescriptors: Int
+    package var descriptorLimit: Int
     /// Bytes from and to disks; 0 where the kernel does not count them.
-    var readBytes: UInt64
-    var writtenBytes: UInt64
+    package var readBytes: UInt64
+    package var writtenBytes: UInt64
 
     /// Linux counts times in hundredths of a second towards programs, whatever it does itself.
-    init?(_ files: any FileSystem) {
+    package init?(_ files: any FileSystem) {
         guard let stat = files.systemFile("/proc/self/stat"),
             let status = files.systemFile("/proc/self/status"),
             let descriptors = try? files.list("/proc/self/fd")
@@ -42,7 +40,7 @@ struct ProcessUsage: Sendable, Equatable {
     }
 
     /// Milliseconds since 1970 at which the machine started, as far as `now` is right.
-    static func machineStart(_ files: any FileSystem, now: Timestamp) -> Int64? {
+    package static func machineStart(_ files: any FileSystem, now: Timestamp) -> Int64? {
         guard let uptime = files.systemFile("/proc/uptime")?.split(separator: " ").first else {
             return nil
         }
@@ -54,7 +52,7 @@ struct ProcessUsage: Sendable, Equatable {
     }
 
     /// Milliseconds since 1970 at which this process started.
-    static func start(_ world: World) -> Int64? {
+    package static func start(_ world: World) -> Int64? {
         machineStart(world.files, now: world.clock.wall()).flatMap { start in
             ProcessUsage(world.files).map { start + Int64($0.startedHundredths) * 10 }
         }
