@@ -6,7 +6,7 @@ extension ClusterFacts {
     var troubleFindings: [Finding] {
         troubles.sorted { $0.broker < $1.broker }.flatMap { broker, all in
             all.compactMap { $0.finding(of: broker) } + replicaFindings(all, of: broker)
-        } + linkFindings
+        } + linkFindings + archiveFindings
     }
 
     /// Blames the broker that several cannot reach, and otherwise the one that reports it.
@@ -78,6 +78,7 @@ extension BrokerTrouble {
         let place = "\(name) of broker \(broker)"
         return switch kind {
         case .incompleteReplica, .lostRecords, .underMinimum, .unreachableBroker: nil
+        case .archiveFails, .archiveLags, .archiveHalted, .restoreUnfinished: nil
         case .stalled:
             finding(
                 .problem, "stalled",

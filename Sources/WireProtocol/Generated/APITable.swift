@@ -87,6 +87,9 @@ extension APIKey {
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let findCluster = APIKey(rawValue: 120)
+    package static let alterArchiveFolder = APIKey(rawValue: 122)
+    package static let manageArchive = APIKey(rawValue: 123)
+    package static let keeperTask = APIKey(rawValue: 124)
 
     /// The names of those that are defined but not used by any code.
     static let unused: [Int16: String] = [
@@ -354,5 +357,14 @@ extension APIDescription {
         APIDescription(
             FindClusterRequest.self, name: "FindCluster",
             listeners: [.controller]),
+        APIDescription(
+            AlterArchiveFolderRequest.self, name: "AlterArchiveFolder",
+            listeners: [.controller]),
+        APIDescription(
+            ManageArchiveRequest.self, name: "ManageArchive",
+            listeners: [.broker]),
+        APIDescription(
+            KeeperTaskRequest.self, name: "KeeperTask",
+            listeners: [.broker]),
     ]
 }

@@ -103,6 +103,12 @@ package struct BrokerTrouble: Sendable, Equatable {
         case stalled
         /// The number is a broker that it cannot reach.
         case unreachableBroker
+        /// The name is why the bucket fails, and the number the seconds that records have waited for it.
+        case archiveFails
+        /// The name is the bytes that wait for the bucket, and the number the seconds that they have.
+        case archiveLags
+        // The name is the cluster's folder in the bucket.
+        case archiveHalted, restoreUnfinished
         // These have neither.
         case selfFenced, outOfDescriptors
     }

@@ -1,0 +1,40 @@
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// How far behind the bucket is, and whether the cluster may use it.
+extension ClusterFacts {
+    var archiveFindings: [Finding] {
+        let all = troubles.flatMap(\.troubles)
+        var found: [Finding] = []
+        if let halt = all.first(where: { $0.kind == .archiveHalted }) {
+            found.append(
+                Finding(
+                    label: "halted", subject: "Archive",
+                    sentence: "the archive is halted, because another cluster writes to its folder "
+                        + "\(halt.name); stop one of the two, and run apus archive resume on the other"
+                ))
+        }
+        if let restore = all.first(where: { $0.kind == .restoreUnfinished }) {
+            found.append(
+                Finding(
+                    label: "restoring", subject: "Archive",
+                    sentence: "the restore of folder \(restore.name) has not finished; "
+                        + "apus archive restore --execute completes it"))
+        }
+        return found
+            + troubles.sorted { $0.broker < $1.broker }.compactMap { lag($1, of: $0) }
+    }
+
+    /// A problem if the bucket fails and records are late. Either alone is a warning.
+    private func lag(_ all: [BrokerTrouble], of broker: BrokerID) -> Finding? {
+        let failure = all.first { $0.kind == .archiveFails }
+        let lag = all.first { $0.kind == .archiveLags }
+        guard let seconds = (lag ?? failure)?.number else { return nil }
+        let bytes = lag.map { ", with \($0.name) bytes waiting" } ?? ""
+        let next = failure?.name ?? "apus archive status shows the topics"
+        return Finding(
+            severity: failure != nil && lag != nil ? .problem : .warning,
+            label: failure == nil ? "archive behind" : "bucket fails", subject: "Broker \(broker)",
+            sentence: "the archive of broker \(broker) is \(seconds) s behind\(bytes); \(next)")
+    }
+}
