@@ -123,6 +123,8 @@ extension BackgroundLane {
         case .lookup: "lookup"
         case .probing: "probing"
         case .syncing: "syncing"
+        case .archiving: "archiving"
+        case .objects: "objects"
         }
     }
 }

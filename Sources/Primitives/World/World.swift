@@ -87,6 +87,10 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
     case probing
     /// Syncs of one round that run side by side. Nobody waits for one to begin.
     case syncing
+    /// Cutting records for an archive, and digests of what is uploaded.
+    case archiving
+    /// The files of an object store in a directory, which may be on a network that hangs.
+    case objects
 
     /// Threads that the lane may have. A job that finds them all at work waits.
     public var threadCount: Int {
@@ -105,13 +109,15 @@ public enum BackgroundLane: Int, CaseIterable, Sendable {
         // One for each log directory that hangs.
         case .probing: 64
         case .syncing: 7
+        case .archiving: 2
+        case .objects: 8
         }
     }
 
     /// By how much its threads are nicer than event loops, which come first where processors are short.
     var niceness: Int {
         switch self {
-        case .requests, .cleaning: 10
+        case .requests, .cleaning, .archiving: 10
         case .producing: 4
         default: 0
         }
