@@ -68,10 +68,15 @@ let package = Package(
         module("Codecs", ["ApusPrimitives"]),
         module("JSON", ["ApusCodecs"]),
         module("LogEngine", ["ApusRecordFormat", "ApusPrimitives"]),
+        module("ObjectStorage", ["ApusPrimitives"]),
+        module("Archive", ["ApusLogEngine", "ApusObjectStorage"]),
         module("LogInspection", ["ApusLogEngine"]),
         .target(
             name: "LogCore",
-            dependencies: ["ApusLogEngine", "ApusCodecs", "ApusRecordFormat", "ApusPrimitives"],
+            dependencies: [
+                "ApusArchive", "ApusObjectStorage", "ApusLogEngine", "ApusCodecs",
+                "ApusRecordFormat", "ApusPrimitives",
+            ],
             exclude: ["README.md"], swiftSettings: settings),
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Balancing", ["ApusPrimitives"]),

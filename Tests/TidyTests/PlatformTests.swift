@@ -59,7 +59,7 @@ struct PlatformTests {
         #expect(
             try linked(by: "LogCore") == [
                 "LogCore", "ApusLogEngine", "ApusCodecs", "ApusRecordFormat", "ApusPrimitives",
-                "CApusPlatform",
+                "ApusArchive", "ApusObjectStorage", "CApusPlatform",
                 "CApusZstd", "CApusLZ4",
             ])
         for library in ["ApusServer", "ApusClient", "ApusJSON"] {

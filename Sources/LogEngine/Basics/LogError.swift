@@ -11,6 +11,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     case lockedByAnotherProcess(path: String)
     /// The path given for a log directory is a partition's directory.
     case directoryOfPartition(String)
+    /// An embedded store has left the directory in a state that this owner cannot use.
+    case unusableDirectory(String, reason: String)
     /// Flushed bytes are damaged. Nothing was truncated.
     case corrupt(file: String, position: Int, reason: String)
     case offsetOutOfRange(requested: Offset, start: Offset, end: Offset)
@@ -58,6 +60,7 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         case .directoryOfPartition(let path):
             "\(path) is the directory of a partition, not a log directory: name the directory that it "
                 + "is in"
+        case .unusableDirectory(let path, let reason): "cannot use \(path): \(reason)"
         case .corrupt(let file, let position, let reason):
             "\(file) is damaged at position \(position): \(reason)"
         case .offsetOutOfRange(let requested, let start, let end):

@@ -21,7 +21,7 @@ extension Refusal {
             case .io, .offline, .lockedByAnotherProcess, .directoryOfPartition, .corrupt,
                 .logExists, .invalidTopicName, .offsetsExhausted, .unexpectedAppendOffset,
                 .unexpectedEndOffset,
-                .cleaningAbandoned:
+                .cleaningAbandoned, .unusableDirectory:
                 .kafkaStorageError
             case .invalidBatch(let problem): problem.code
             }

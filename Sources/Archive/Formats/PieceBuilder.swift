@@ -1,0 +1,72 @@
+internal import ApusLogEngine
+internal import ApusObjectStorage
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// Builds a piece in memory: whole batches, unchanged, and then three sealed sections. They are the
+/// `PieceIndex`, the aborted transactions and the producer snapshot at the piece's end. A fetch loads only
+/// those that it needs.
+struct PieceBuilder: ~Copyable {
+    private let indexBytes: Int
+    private var index: PieceIndex
+    private var blocks: [Bytes] = []
+    private var block = ByteWriter()
+
+    private(set) var size = 0
+    /// The offset after the last batch.
+    private(set) var end = Offset.none
+
+    init(topic: String, _ sizes: ArchiveSizes) {
+        indexBytes = sizes.indexBytes
+        index = PieceIndex(topic: topic, blockBytes: sizes.blockBytes)
+    }
+
+    /// - Precondition: the batch follows the last one.
+    mutating func append(_ batch: RecordBatch) {
+        let header = batch.header
+        precondition(header.baseOffset >= end, "the batches of a piece do not ascend")
+        var latest = header.maxTimestamp
+        if header.hasDoubtfulTime { try? batch.forEachTime { latest = max(latest, $1) } }
+        if let last = index.marks.last, last.position / indexBytes == size / indexBytes {
+            index.marks[index.marks.count - 1].maxTimestamp = max(last.maxTimestamp, latest)
+        } else {
+            index.marks.append(
+                .init(offset: header.baseOffset, position: size, maxTimestamp: latest))
+        }
+        var rest = batch.bytes
+        while !rest.isEmpty {
+            let count = min(rest.count, index.blockBytes - block.count)
+            block.write(raw: rest.slice(0..<count))
+            rest = rest.slice(count..<rest.count)
+            if block.count == index.blockBytes { finishBlock(nextCapacity: index.blockBytes) }
+        }
+        size += batch.bytes.count
+        end = header.nextOffset
+    }
+
+    private mutating func finishBlock(nextCapacity: Int) {
+        let bytes = exchange(&block, with: ByteWriter(capacity: nextCapacity)).finish()
+        blocks.append(bytes)
+        index.checksums.append(CRC32C.checksum(bytes))
+    }
+
+    /// - Precondition: there is at least one batch.
+    mutating func finish(
+        _ name: ObjectName, key: String, aborted: [AbortedTransaction], producers: Bytes,
+        now: Timestamp
+    ) -> (entry: ArchiveEntry, data: ObjectData) {
+        if block.count > 0 { finishBlock(nextCapacity: 0) }
+        let sections = [
+            index.sealed(key: key), aborted.sealed(key: key),
+            ArchiveSeal.seal(producers, as: .producers, key: key),
+        ]
+        let latest = index.marks.reduce(Timestamp.none) { max($0, $1.maxTimestamp) }
+        let entry = ArchiveEntry(
+            version: name.version, token: name.token, start: index.marks[0].offset, end: end,
+            size: Int64(size), maxTimestamp: latest,
+            ageTime: latest > .none ? latest : max(now, Timestamp(0)),
+            lowestAborted: aborted.map(\.firstOffset).min(), indexBytes: sections[0].count,
+            abortBytes: sections[1].count, producerBytes: sections[2].count)
+        return (entry, ObjectData(chunks: blocks + sections))
+    }
+}

@@ -1,0 +1,132 @@
+internal import ApusLogEngine
+internal import ApusPrimitives
+internal import ApusRecordFormat
+
+/// The next version of an archive, while its pieces are being uploaded.
+///
+/// Invariant: every entry's object is in the store, unless it ends at or below the head's start.
+struct ArchiveDraft: Sendable {
+    /// The head that it extends.
+    private(set) var base: ArchiveHead
+    private(set) var entries: [ArchiveEntry] = []
+    private(set) var epochs: [LeaderEpochs.Entry] = []
+    /// The snapshot at `end`; nil without entries.
+    private(set) var producers: Bytes?
+    /// Those of the last piece if that is small, for the piece that replaces it.
+    private(set) var lastAborted: [AbortedTransaction] = []
+    /// Pieces that no head has yet, and by how much they grow the archive.
+    private(set) var newPieces = 0
+    private var newBytes: Int64 = 0
+
+    /// A finished version: its objects in the order of their upload, and what follows once they are stored.
+    struct Publication: Sendable {
+        var objects: [(key: String, bytes: Bytes)] = []
+        var draft: ArchiveDraft
+    }
+
+    /// For an empty archive.
+    init(base: ArchiveHead) { self.base = base }
+
+    /// Where the next piece begins.
+    var end: Offset { entries.last?.end ?? base.start }
+    var version: Int64 { base.version.saturatingSum(1) }
+    var lastEpoch: LeaderEpoch { epochs.epoch(of: end.advanced(by: -1)) }
+
+    /// About how much memory it takes.
+    var byteCount: Int {
+        (producers?.count ?? 0) + entries.count * MemoryLayout<ArchiveEntry>.stride
+            + epochs.count * 16 + lastAborted.count * AbortedTransaction.size
+    }
+
+    /// Whether it is still of use under `head`.
+    func extends(_ head: ArchiveHead) -> Bool {
+        guard
+            (base.archive, base.version, base.manifest) == (
+                head.archive, head.version, head.manifest
+            )
+        else { return false }
+        return entries.isEmpty ? end == head.start : end > head.start
+    }
+
+    /// Adds a piece, in place of the last one if it begins before that ends.
+    ///
+    /// - Parameters:
+    ///   - aborted: none unless the piece is small.
+    ///   - logEpochs: the log's own, which may not reach back as far.
+    mutating func add(
+        _ piece: ArchiveEntry, aborted: [AbortedTransaction], producers: Bytes,
+        logEpochs: [LeaderEpochs.Entry]
+    ) {
+        if let last = entries.last, piece.start < last.end { newBytes -= entries.removeLast().size }
+        entries.append(piece)
+        newPieces += 1
+        newBytes += piece.size
+        (lastAborted, self.producers) = (aborted, producers)
+        for entry in logEpochs
+        where entry.start < piece.end && entry.epoch > epochs.last?.epoch ?? .none {
+            while let last = epochs.last, last.start >= entry.start { epochs.removeLast() }
+            epochs.append(entry)
+        }
+    }
+
+    /// Drops what the head's start has passed, moves old entries to pages, and seals the manifest. Every
+    /// call gives new names.
+    ///
+    /// - Precondition: it extends the archive's head, and has new pieces.
+    func finished(
+        in archive: PartitionArchive, pageEntries: Int, _ random: any RandomSource
+    ) -> Publication {
+        let head = archive.head
+        var result = Publication(draft: self)
+        var kept = entries.filter { $0.end > head.start }
+        var first = 0
+        // The last piece stays, because it may be replaced and has the producers.
+        while first + pageEntries < kept.count {
+            let run = Array(kept[first..<first + pageEntries])
+            guard run.allSatisfy({ $0.level == run[0].level }),
+                run[0].level < ArchiveEntry.levelLimit
+            else {
+                first = kept[first...].firstIndex { $0.level != run[0].level } ?? kept.count
+                continue
+            }
+            let page = ArchiveEntry(summing: run, version: version, token: .random(random))
+            let key = archive.key(page.name)
+            result.objects.append((key, run.sealedPage(key: key)))
+            kept.replaceSubrange(first..<first + pageEntries, with: [page])
+            first = 0
+        }
+        let manifest = Manifest(
+            start: head.start, epochs: epochs.starting(at: head.start), entries: kept)
+        let name = ObjectName(version: version, token: .random(random), kind: .manifest)
+        result.objects.append((archive.key(name), manifest.sealed(key: archive.key(name))))
+
+        var next = ArchiveHead(
+            archive: head.archive, version: version, manifest: name.token, start: head.start,
+            end: end, lastEpoch: manifest.lastEpoch,
+            size: max(head.size.saturatingSum(newBytes), 0),
+            oldest: head.start == base.start ? head.oldest : .none)
+        if let oldest = entries.first(where: { $0.end > head.start }), oldest.isPiece {
+            (next.size, next.oldest) = (kept.size, oldest.ageTime)
+        }
+        result.draft.base = next
+        (result.draft.entries, result.draft.epochs) = (kept, manifest.epochs)
+        (result.draft.newPieces, result.draft.newBytes) = (0, 0)
+        return result
+    }
+
+    /// Loads the draft that extends a head.
+    struct Query: ArchiveQuery {
+        let smallPieceBytes: Int
+
+        func run(_ parts: inout ArchiveParts) throws(Interruption) -> ArchiveDraft {
+            var draft = ArchiveDraft(base: parts.head)
+            if parts.head.isEmpty { return draft }
+            let manifest = try parts.manifest()
+            let last = manifest.lastPiece
+            (draft.entries, draft.epochs) = (manifest.entries, manifest.epochs)
+            draft.producers = try parts.producers(after: last)
+            if last.size < smallPieceBytes { draft.lastAborted = try parts.aborted(in: last) }
+            return draft
+        }
+    }
+}
