@@ -1,13 +1,13 @@
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusSecurity
 
 /// The body of a request: a JSON object. Numbers are text, since JavaScript rounds long ones.
 struct Arguments {
     private let object: JSONValue
 
-    init(_ body: Bytes) throws { object = try JSONValue(body) }
+    init(_ body: Bytes) throws { object = try JSONValue(body, limits: .guarded) }
 
     subscript(name: String) -> String? { object[name]?.text }
 

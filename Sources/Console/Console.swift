@@ -1,3 +1,4 @@
+internal import ApusJSONText
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusSecurity
@@ -73,7 +74,7 @@ package final class Console: Sendable {
         if isPage || !settings.needsLogin { return nil }
         let now = world.clock.monotonic()
         if request.path == "/login" {
-            if logins.withLock({ $0.countAttempt(from: address, at: now) }) { return nil }
+            if logins.withLock({ $0.attempts.begin(from: address, at: now) }) { return nil }
             throw HTTPRefusal(.tooManyRequests, "Too many failed logins. Try again in a minute.")
         }
         guard let session = logins.withLock({ $0.session(request.token, at: now) }),
@@ -90,7 +91,7 @@ package final class Console: Sendable {
         case "/login": try logIn(Arguments(request.body), call)
         case "/logout":
             logins.withLock { $0.close(request.token) }
-            call.reply(Reply(json: "{}"))
+            call.reply(Reply(json: [:]))
         case "/scan": try Scan(Arguments(request.body)).run(call)
         case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().explanation()))
         case "/health": HealthCheck(call).run()
@@ -121,7 +122,7 @@ package final class Console: Sendable {
                 token, for: user, revision: revision, from: call.address,
                 at: world.clock.monotonic())
         }
-        call.reply(Reply(json: #"{"token":"\#(token)"}"#))
+        call.reply(Reply(json: ["token": .string(token)]))
     }
 }
 

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
@@ -47,10 +48,8 @@ extension ConsoleCall {
         ask(request, version: 9, of: leader) { response in
             let result = response.responses.first?.partitionResponses.first
             try requireSuccess(result?.errorCode)
-            reply(
-                Reply(
-                    json: #"{"partition":"\#(partition)","offset":"\#(result?.baseOffset ?? -1)"}"#)
-            )
+            let offset = result?.baseOffset ?? -1
+            reply(Reply(json: ["partition": "\(partition)", "offset": "\(offset)"]))
         }
     }
 }

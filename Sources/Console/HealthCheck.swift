@@ -1,4 +1,5 @@
 internal import ApusHealth
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusWireProtocol
@@ -146,15 +147,15 @@ final class HealthCheck: Sendable {
 }
 
 extension ClusterFacts {
-    fileprivate var json: String {
-        let entries = findings.map { finding in
-            """
-            {"severity":"\(finding.severity == .problem ? "problem" : "warning")",\
-            "label":\(finding.label.json),"subject":\(finding.subject.json),\
-            "sentence":\(finding.sentence.json),\
-            "topics":[\(finding.topics.map(\.json).joined(separator: ","))]}
-            """
+    fileprivate var json: JSONValue {
+        let entries = findings.map { finding -> JSONValue in
+            [
+                "severity": .string(finding.severity == .problem ? "problem" : "warning"),
+                "label": .string(finding.label), "subject": .string(finding.subject),
+                "sentence": .string(finding.sentence),
+                "topics": .array(finding.topics.map(JSONValue.string)),
+            ]
         }
-        return #"{"findings":[\#(entries.joined(separator: ","))]}"#
+        return ["findings": .array(entries)]
     }
 }

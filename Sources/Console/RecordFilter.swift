@@ -1,7 +1,7 @@
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusSecurity
 
 /// What was typed into the search field: terms that must all match. See docs/operating/console.md.
 struct RecordFilter: Sendable {
@@ -37,17 +37,17 @@ struct RecordFilter: Sendable {
     /// The reply to `POST /filter`: how each term was understood.
     ///
     /// - Throws: advice, if a term looks like a mistake. `POST /scan` searches for it all the same.
-    func explanation() throws(HTTPRefusal) -> String {
+    func explanation() throws(HTTPRefusal) -> JSONValue {
         for word in words {
             guard let advice = Term.advice(about: word) else { continue }
             throw HTTPRefusal(.badRequest, "The search does not understand \(word). \(advice)")
         }
-        return #"{"terms":[\#(terms.map(\.meaning.json).joined(separator: ","))]}"#
+        return ["terms": .array(terms.map { .string($0.meaning) })]
     }
 
     func matches(_ record: Record) -> Bool {
         lazy var document = record.value.flatMap {
-            $0.count > Self.jsonBytes ? nil : try? JSONValue($0)
+            $0.count > Self.jsonBytes ? nil : try? JSONValue($0, limits: .forgiving)
         }
         return terms.allSatisfy { term in
             switch term {

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 
@@ -28,27 +29,12 @@ struct Reply: Sendable {
 extension Reply {
     static var busy: Reply { Reply(HTTPRefusal(.unavailable, "The console is busy. Try again.")) }
 
-    init(json: String) { self.init(type: "application/json", body: Bytes(json)) }
+    init(json: JSONValue) { self.init(type: "application/json", body: json.bytes()) }
 
     init(_ refusal: HTTPRefusal) {
         self.init(
             status: refusal.status, type: "text/plain; charset=utf-8", body: Bytes(refusal.sentence)
         )
-    }
-}
-
-extension String {
-    /// As a JSON string, with its quotes.
-    var json: String {
-        var written = "\""
-        for scalar in unicodeScalars {
-            if scalar == "\"" || scalar == "\\" || scalar.value < 0x20 {
-                written += "\\u" + String(scalar.value + 0x10000, radix: 16).dropFirst()
-            } else {
-                written.unicodeScalars.append(scalar)
-            }
-        }
-        return written + "\""
     }
 }
 

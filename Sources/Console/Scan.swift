@@ -1,7 +1,7 @@
+internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusSecurity
 internal import ApusWireProtocol
 
 /// One step of a search: one Fetch of one partition, and the records of it that match.
@@ -170,31 +170,31 @@ struct Scan: Sendable {
         }
     }
 
-    private func json(_ found: Findings) -> String {
-        """
-        {"next":"\(min(found.next, end))","bytes":"\(found.bytes)",\
-        "firstTime":"\(found.firstTime?.description ?? "")","skipped":"\(found.skippedBatches)",\
-        "messages":[\(found.matches.map { json($0.record, $0.outcome) }.joined(separator: ","))]}
-        """
+    private func json(_ found: Findings) -> JSONValue {
+        let messages = found.matches.map { json($0.record, $0.outcome) }
+        return [
+            "next": .string("\(min(found.next, end))"), "bytes": .string("\(found.bytes)"),
+            "firstTime": .string(found.firstTime?.description ?? ""),
+            "skipped": .string("\(found.skippedBatches)"), "messages": .array(messages),
+        ]
     }
 
-    private func json(_ record: Record, _ outcome: Outcome?) -> String {
+    private func json(_ record: Record, _ outcome: Outcome?) -> JSONValue {
         let limit = isWhole ? 1 << 20 : 300
         let headers = (isWhole ? record.headers : []).map {
-            "[\(json($0.key, limit: 256)),\(json($0.value, limit: 4096))]"
+            JSONValue.array([json($0.key, limit: 256), json($0.value, limit: 4096)])
         }
-        return """
-            {"offset":"\(record.offset)","time":"\(record.timestamp)",\
-            "transaction":\(outcome?.rawValue.json ?? "null"),\
-            "key":\(json(record.key, limit: limit)),"value":\(json(record.value, limit: limit)),\
-            "headers":[\(headers.joined(separator: ","))]}
-            """
+        return [
+            "offset": .string("\(record.offset)"), "time": .string("\(record.timestamp)"),
+            "transaction": .optional(outcome?.rawValue), "key": json(record.key, limit: limit),
+            "value": json(record.value, limit: limit), "headers": .array(headers),
+        ]
     }
 
-    /// Contents travel as Base64, so nothing in them needs escaping.
-    private func json(_ field: Bytes?, limit: Int) -> String {
-        guard let field else { return "null" }
+    /// Contents travel as Base64, since they need not be text.
+    private func json(_ field: Bytes?, limit: Int) -> JSONValue {
+        guard let field else { return .null }
         let data = Base64.encode(field.slice(0..<min(field.count, limit)).array)
-        return #"{"size":"\#(field.count)","data":"\#(data)"}"#
+        return ["size": .string("\(field.count)"), "data": .string(data)]
     }
 }

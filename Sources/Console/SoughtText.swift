@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusPrimitives
 
 /// Finds text in linear time (Knuth, Morris and Pratt), ignoring the case of ASCII letters.
@@ -35,7 +36,7 @@ struct SoughtText: Sendable {
     private func occurs(inEscaped bytes: Bytes) -> Bool {
         var (matched, index) = (0, 0)
         while matched < pattern.count, index < bytes.count {
-            guard let (scalar, length) = Self.escape(in: bytes, at: index) else {
+            guard let (scalar, length) = JSONEscape.read(in: bytes, at: index) else {
                 advance(&matched, over: Self.lowercased(bytes[index]))
                 index += 1
                 continue
@@ -46,43 +47,6 @@ struct SoughtText: Sendable {
             index += length
         }
         return matched == pattern.count
-    }
-
-    /// The character that a JSON escape at `index` stands for, and the length of the escape.
-    private static func escape(in bytes: Bytes, at index: Int) -> (Unicode.Scalar, Int)? {
-        guard bytes[index] == backslash, index + 1 < bytes.count else { return nil }
-        let letter = Unicode.Scalar(bytes[index + 1])
-        switch letter {
-        case "\"", "\\", "/": return (letter, 2)
-        case "b": return ("\u{8}", 2)
-        case "f": return ("\u{c}", 2)
-        case "n": return ("\n", 2)
-        case "r": return ("\r", 2)
-        case "t": return ("\t", 2)
-        default: break
-        }
-        guard let first = codeUnit(in: bytes, at: index) else { return nil }
-        if let scalar = Unicode.Scalar(first) { return (scalar, 6) }
-        guard UTF16.isLeadSurrogate(first), let second = codeUnit(in: bytes, at: index + 6),
-            UTF16.isTrailSurrogate(second)
-        else { return nil }
-        let value = 0x10000 + UInt32(first & 0x3ff) << 10 + UInt32(second & 0x3ff)
-        return Unicode.Scalar(value).map { ($0, 12) }
-    }
-
-    /// The number in an escape of a `u` and four hexadecimal digits.
-    private static func codeUnit(in bytes: Bytes, at index: Int) -> UInt16? {
-        guard index + 6 <= bytes.count, bytes[index] == backslash,
-            bytes[index + 1] == UInt8(ascii: "u")
-        else { return nil }
-        var unit: UInt16 = 0
-        for place in index + 2..<index + 6 {
-            guard let digit = Character(Unicode.Scalar(bytes[place])).hexDigitValue else {
-                return nil
-            }
-            unit = unit << 4 | UInt16(digit)
-        }
-        return unit
     }
 
     private func advance(_ matched: inout Int, over byte: UInt8) {

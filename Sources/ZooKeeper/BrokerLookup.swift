@@ -1,6 +1,6 @@
+internal import ApusJSONText
 package import ApusNetworking
 package import ApusPrimitives
-internal import ApusSecurity
 
 /// Finds a broker for a tool that is given only ZooKeeper's address. It changes nothing there.
 ///
@@ -66,7 +66,7 @@ package final class BrokerLookup {
 
     /// Reads a `BrokerListing`.
     private static func plainAddresses(in data: Bytes) -> [String] {
-        guard let listing = try? JSONValue(data) else { return [] }
+        guard let listing = try? JSONValue(data, limits: .forgiving) else { return [] }
         return (listing["endpoints"]?.elements ?? []).compactMap { endpoint in
             let parts = (endpoint.text ?? "").split(separator: "://", maxSplits: 1).map(String.init)
             let protocols = listing["listener_security_protocol_map"]

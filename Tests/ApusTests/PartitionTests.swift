@@ -22,32 +22,6 @@ internal import Testing
     }
 }
 
-@Suite("JSON that is given to a command") struct JSONValueTests {
-    @Test("all kinds of values are read")
-    func values() throws {
-        let text =
-            #" {"a": [1, -2.5e3, true, false, null], "b": {"c": "x\n\"\u00e9\ud83d\ude00é"}} "#
-        let value = try JSONValue(Bytes(text))
-        #expect(
-            value["a"]?.elements == [
-                .number("1"), .number("-2.5e3"), .bool(true), .bool(false), .null,
-            ])
-        #expect(value["b"]?["c"]?.text == "x\n\"é😀é")
-        #expect(value["a"]?.elements?.map(\.index) == [1, nil, nil, nil, nil])
-    }
-
-    @Test(
-        "what is no JSON is refused, however it ends",
-        arguments: [
-            "", "{", "[1", "[1,", "{\"a\"", "{\"a\":", "{\"a\":1,}", "\"a", "\"\\", "\"\\u12",
-            "\"\\ud83d\"",
-            "nul", "1 2", "{a:1}", "[1 2]", String(repeating: "[", count: 100_000),
-        ])
-    func malformed(text: String) {
-        #expect(throws: JSONValue.Malformed.self) { try JSONValue(Bytes(text)) }
-    }
-}
-
 @Suite("apus partition, against a broker") struct PartitionTests {
     @Test("plans are shown, and nothing is done that need not be")
     func plans() async throws {

@@ -1,3 +1,4 @@
+import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
@@ -101,7 +102,7 @@ struct Fixture {
         -> JSONValue
     {
         let body =
-            #"{"leader":"1","topic":"t","partition":"0","search":\#(search.json),"from":"\#(from)","to":"\#(to)"\#(more)}"#
+            #"{"leader":"1","topic":"t","partition":"0","search":\#(JSONValue.string(search).compact),"from":"\#(from)","to":"\#(to)"\#(more)}"#
         return try JSONValue(try #require(send("POST /scan", Bytes(body))).body)
     }
 }

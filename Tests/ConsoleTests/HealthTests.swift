@@ -1,4 +1,5 @@
 internal import ApusHealth
+import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity

@@ -1,3 +1,4 @@
+import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
@@ -69,7 +70,7 @@ struct SearchTests {
             "key:", "header:=x", "Key:a", "partition:3", "a OR b", #""paid in"#, #"key:"a"#,
         ])
     func unknownTerms(search: String) {
-        let reply = fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#))
+        let reply = fixture.send("POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#))
         #expect(reply?.status == .badRequest)
         #expect(reply?.body.text?.hasPrefix("The search does not understand") == true)
     }
@@ -95,7 +96,7 @@ struct SearchTests {
     func meanings() throws {
         let search = #"user:42 key:"a b" $."a>b"=1"#
         let reply = try #require(
-            fixture.send("POST /filter", Bytes(#"{"search":\#(search.json)}"#)))
+            fixture.send("POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#)))
         #expect(
             try JSONValue(reply.body)["terms"]?.elements?.map(\.text) == [
                 "the text “user:42” anywhere", "“a b” in the key", "a JSON member a>b that is “1”",

@@ -1,3 +1,4 @@
+import ApusJSONText
 import ApusPrimitives
 import ApusTestSupport
 import Testing
@@ -41,17 +42,15 @@ struct GoldenDirectoryTests {
         let files = PosixFileSystem()
         let text = try files.readAll(
             "\(Golden.directory)/kafka-3.9-expected.json", limit: 1 << 24)
-        guard case .object(let topics) = try JSON(text),
-            case .array(let expected)? = topics["g-\(codec)"]
-        else {
+        guard let expected = try JSONValue(text)["g-\(codec)"]?.elements else {
             Issue.record("no records expected for \(codec)")
             return
         }
-        var found: [JSON] = []
+        var found: [JSONValue] = []
         for batch in try Golden.batches("g-\(codec)-0") {
             #expect(batch.header.compression == codec)
             var records = try batch.records(decompressionLimit: 1 << 20)
-            found += try records.rest().map(JSON.init)
+            found += try records.rest().map(JSONValue.init(_:))
         }
         #expect(found == expected)
     }
@@ -86,14 +85,14 @@ struct GoldenDirectoryTests {
     }
 }
 
-extension JSON {
+extension JSONValue {
     /// The form in which the expected records are written down.
     fileprivate init(_ record: Record) {
-        func text(_ bytes: Bytes?) -> JSON { bytes.map { .string($0.text ?? "?") } ?? .null }
+        func text(_ bytes: Bytes?) -> JSONValue { bytes.map { .string($0.text ?? "?") } ?? .null }
         self = .array([
-            .number(record.offset.rawValue), text(record.key), text(record.value),
+            .integer(record.offset.rawValue), text(record.key), text(record.value),
             .array(record.headers.map { .array([text($0.key), text($0.value)]) }),
-            .number(record.timestamp.rawValue),
+            .integer(record.timestamp.rawValue),
         ])
     }
 }

@@ -1,3 +1,4 @@
+import ApusPrimitives
 import ApusSecurity
 import Testing
 

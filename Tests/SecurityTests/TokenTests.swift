@@ -65,7 +65,7 @@ struct Issuer {
             ("none", "algorithm"), ("HS256", "algorithm"), ("other-curve", "no key"),
             ("weak-key", "no key"), ("critical", "crit"), ("other-audience", "audience"),
             ("no-audience", "audience"), ("other-issuer", "issuer"), ("no-expiry", "expires"),
-            ("nan-expiry", "not a time"), ("email", "no user"),
+            ("nan-expiry", "not JSON"), ("email", "no user"),
         ])
     func refused(name: String, words: String) throws {
         let refusal = try issuer.refusal(of: try issuer.token(name))

@@ -1,3 +1,4 @@
+import ApusJSONText
 import ApusPrimitives
 import ApusSecurity
 import Testing

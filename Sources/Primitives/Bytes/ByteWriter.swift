@@ -228,6 +228,15 @@ public struct ByteWriter: ~Copyable {
             of: value.bigEndian, toByteOffset: position, as: Integer.self)
     }
 
+    /// Lends what was written to `body`, which must not keep it, and begins again in the same memory.
+    ///
+    /// - Precondition: no payload was inserted.
+    public mutating func drain(_ body: (Bytes) -> Void) {
+        precondition(inserted.isEmpty, "a payload in a message that must be in one piece")
+        body(storage.bytes(0..<count))
+        written = 0
+    }
+
     /// What was written, as one piece.
     ///
     /// - Precondition: no payload of a file was inserted, and all had room. Payloads in memory are

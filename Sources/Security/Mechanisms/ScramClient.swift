@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The client's side of one login by SCRAM.
 ///
 /// `first` is sent; `answer(to:)` makes of the challenge what is sent next; `check` says whether the server knew

@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// The server's side of one login by SCRAM.
 ///
 /// States: *new*; *challenged* (salt and nonce are told, the proof is awaited); *over*, right or wrong. Inputs: the

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 package import ApusPrimitives
 internal import Synchronization
 
@@ -56,7 +57,7 @@ package final class FetchedToken: Sendable {
     ///
     /// - Throws: a sentence that repeats nothing of the response.
     package func accept(_ response: Bytes, _ clock: any Clock) throws(LoginRefused) {
-        let fields = try? JSONValue(response)
+        let fields = try? JSONValue(response, limits: .forgiving)
         let tokens = ["access_token", "id_token"].compactMap { fields?[$0]?.text }
         guard let token = tokens.first(where: { !$0.isEmpty }) else {
             throw LoginRefused("the response is not JSON with an access_token")
@@ -79,7 +80,7 @@ package final class FetchedToken: Sendable {
     private static func claims(of token: String) -> JSONValue? {
         let parts = token.utf8.split(separator: UInt8(ascii: "."))
         guard parts.count >= 2, let claims = Base64.decodeURL(parts[1]) else { return nil }
-        return try? JSONValue(Bytes(claims))
+        return try? JSONValue(Bytes(claims), limits: .guarded)
     }
 
     /// From seconds, which some issuers write as a string.

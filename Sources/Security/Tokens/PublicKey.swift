@@ -1,3 +1,5 @@
+internal import ApusJSONText
+internal import ApusPrimitives
 internal import CApusTLS
 
 /// An RSA or elliptic-curve key, held by OpenSSL.

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 package import ApusPrimitives
 
 /// The public keys that an issuer signs tokens with (JWKS, RFC 7517).
@@ -29,7 +30,7 @@ package struct SigningKeys: Sendable {
                 "the JWKS has \(document.count) bytes, the limit is \(Self.byteLimit)")
         }
         let json: JSONValue
-        do { json = try JSONValue(saved: document) } catch {
+        do { json = try JSONValue(saved: document, limits: .forgiving) } catch {
             throw LoginRefused("the JWKS is \(error)")
         }
         guard let entries = json["keys"]?.elements, entries.count <= Self.keyLimit else {

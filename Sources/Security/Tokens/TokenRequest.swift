@@ -1,3 +1,5 @@
+internal import ApusPrimitives
+
 /// What a client sends to an issuer to get a token by client credentials (RFC 6749, 4.4).
 package struct TokenRequest: Sendable {
     package static let idSetting = "sasl.oauthbearer.client.credentials.client.id"

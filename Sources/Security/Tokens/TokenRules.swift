@@ -1,3 +1,4 @@
+internal import ApusJSONText
 package import ApusPrimitives
 
 /// What a signed token (JWT, RFC 7519) must say to log in: the settings `sasl.oauthbearer.*`.
@@ -44,7 +45,7 @@ package struct TokenRules: Sendable {
         let parts = token.split(
             separator: UInt8(ascii: "."), maxSplits: 2, omittingEmptySubsequences: false)
         let decoded = parts.compactMap { Base64.decodeURL($0) }
-        guard decoded.count == 3, let header = try? JSONValue(Bytes(decoded[0])),
+        guard decoded.count == 3, let header = try? JSONValue(Bytes(decoded[0]), limits: .guarded),
             let name = header["alg"]?.text
         else { throw TokenRefused("the token is not a JWT") }
         guard let algorithm = SignatureAlgorithm.named(name) else {
@@ -58,7 +59,7 @@ package struct TokenRules: Sendable {
         try keys.verify(
             decoded[2], of: Array(token[..<parts[1].endIndex]), algorithm,
             keyID: header["kid"]?.text)
-        do { return try JSONValue(Bytes(decoded[1])) } catch {
+        do { return try JSONValue(Bytes(decoded[1]), limits: .guarded) } catch {
             throw TokenRefused("the token's claims are \(error)")
         }
     }

@@ -1,5 +1,5 @@
+internal import ApusJSONText
 package import ApusPrimitives
-internal import ApusSecurity
 
 /// Where a node's controller listener is reached.
 package struct QuorumAddress: Sendable, Hashable {
@@ -39,9 +39,12 @@ package struct MeetingMember: Sendable, Equatable {
             address: address)
     }
 
-    fileprivate var json: String {
-        #"{"id":\#(id),"directory":"\#(directory)","host":\#(quorum.host.quoted),"#
-            + #""port":\#(quorum.port),"address":\#(address.quoted)}"#
+    fileprivate var json: JSONValue {
+        [
+            "id": .integer(id.rawValue), "directory": .string("\(directory)"),
+            "host": .string(quorum.host), "port": .integer(quorum.port),
+            "address": .string(address),
+        ]
     }
 }
 
@@ -67,7 +70,7 @@ struct ClusterRecord: Equatable {
             let members = all.compactMap { MeetingMember($0) }
             return members.count == all.count ? members : nil
         }
-        guard let json = try? JSONValue(data), let id = json["id"]?.text,
+        guard let json = try? JSONValue(data, limits: .guarded), let id = json["id"]?.text,
             (1...8192).contains(id.utf8.count), let founders = members(json["apus"]?["founders"]),
             let known = members(json["apus"]?["members"])
         else { return nil }
@@ -82,10 +85,11 @@ struct ClusterRecord: Equatable {
     }
 
     var data: Bytes {
-        let lists = [founders, members].map { $0.map(\.json).joined(separator: ",") }
-        return Bytes(
-            #"{"version":"1","id":\#(id.quoted),"#
-                + #""apus":{"founders":[\#(lists[0])],"members":[\#(lists[1])]}}"#)
+        let nodes: JSONValue = [
+            "founders": .array(founders.map(\.json)), "members": .array(members.map(\.json)),
+        ]
+        let record: JSONValue = ["version": "1", "id": .string(id), "apus": nodes]
+        return record.bytes(escaping: .ascii)
     }
 }
 
@@ -99,32 +103,22 @@ struct NodeEntry: Equatable {
     var timeout: Int64
 
     var data: Bytes {
-        Bytes(
-            #"{"node":\#(member.json),"process":"\#(process)","#
-                + #""cluster":\#(clusterID?.quoted ?? "null"),"timeout":\#(timeout)}"#)
+        let entry: JSONValue = [
+            "node": member.json, "process": .string("\(process)"), "cluster": .optional(clusterID),
+            "timeout": .integer(timeout),
+        ]
+        return entry.bytes(escaping: .ascii)
     }
 }
 
 extension NodeEntry {
     init?(_ data: Bytes) {
-        guard let json = try? JSONValue(data), let member = MeetingMember(json["node"]),
+        guard let json = try? JSONValue(data, limits: .guarded), let member = MeetingMember(json["node"]),
             let process = json["process"]?.text.flatMap({ UUID128($0) }),
             let timeout = json["timeout"]?.index, ZooKeeperSession.timeouts.contains(Int64(timeout))
         else { return nil }
         self.init(
             member: member, process: process, clusterID: json["cluster"]?.text,
             timeout: Int64(timeout))
-    }
-}
-
-extension String {
-    /// As a string of JSON, in ASCII.
-    var quoted: String {
-        let units = utf16.map { unit in
-            (0x20...0x7e).contains(unit) && unit != 0x22 && unit != 0x5c
-                ? String(Unicode.Scalar(UInt8(unit)))
-                : "\\u" + String(0x10000 + Int(unit), radix: 16).dropFirst()
-        }
-        return "\"\(units.joined())\""
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
@@ -13,11 +14,12 @@ extension Output {
         object.add("key", record.key)
         object.add("value", record.value)
         object.add("headers", each: record.headers) { header in
-            write(UInt8(ascii: "["))
-            writeJSON(header.key)
-            write(UInt8(ascii: ","))
-            writeJSON(header.value)
-            write(UInt8(ascii: "]"))
+            writeJSON { json in
+                json.beginArray()
+                json.write(content: header.key)
+                json.write(content: header.value)
+                json.endArray()
+            }
         }
         object.end()
     }

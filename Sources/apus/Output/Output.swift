@@ -1,3 +1,4 @@
+internal import ApusJSONText
 internal import ApusPrimitives
 internal import Glibc
 
@@ -27,6 +28,7 @@ final class Output {
     /// Only this object writes to the memory, and only while nobody reads what was there before.
     private let piece = ByteStorage(capacity: pieceSize)
     private var count = 0
+    private var json = JSONWriter(escaping: .terminal)
     /// What was sent to an output in memory.
     private var kept: [UInt8] = []
     private(set) var failure: Failure?
@@ -91,28 +93,13 @@ final class Output {
         }
     }
 
-    /// The digits of the longest number, and its sign.
-    private static let numberSize = 20
+    /// A number in decimal digits, which may be an element of a JSON list.
+    func write(_ number: Int64) { writeJSON { $0.write(number) } }
 
-    /// A number in decimal digits, without a detour over text.
-    func write(_ number: Int64) {
-        if Self.pieceSize - count < Self.numberSize { send() }
-        var rest = number.magnitude
-        var size = number < 0 ? 1 : 0
-        repeat {
-            size += 1
-            rest /= 10
-        } while rest > 0
-        let memory = unsafe piece.unsafeMutable
-        rest = number.magnitude
-        var place = count + size
-        repeat {
-            place -= 1
-            unsafe memory[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
-            rest /= 10
-        } while rest > 0
-        if number < 0 { unsafe memory[count] = UInt8(ascii: "-") }
-        count += size
+    /// Adds to the JSON value that is being written. The value is output when it is complete.
+    func writeJSON(_ part: (inout JSONWriter) -> Void) {
+        part(&json)
+        if json.depth == 0 { json.drain { write($0) } }
     }
 
     func flush() { if count > 0 { send() } }

@@ -1,6 +1,6 @@
 internal import ApusClient
+internal import ApusJSONText
 internal import ApusPrimitives
-internal import ApusSecurity
 
 /// A file as `kafka-reassign-partitions.sh` takes it:
 ///
@@ -9,13 +9,14 @@ internal import ApusSecurity
 /// `log_dirs` are passed over where they leave the choice to the broker ("any").
 enum ReassignmentFile {
     private static let largest = 1 << 28
+    private static let limits = JSONLimits(bytes: largest, values: largest, isLenient: true)
 
     /// Replicas by partition.
     static func read(
         _ path: String, _ files: any FileSystem
     ) throws(ClientError) -> [TopicPartition: [BrokerID]] {
         let content: JSONValue
-        do { content = try JSONValue(saved: try files.readToEnd(path, limit: largest)) } catch {
+        do { content = try JSONValue(saved: try files.readToEnd(path, limit: largest), limits: limits) } catch {
             throw .invalid("\(path): \(error)")
         }
         guard let entries = content["partitions"]?.elements else {

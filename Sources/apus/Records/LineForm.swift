@@ -1,7 +1,7 @@
 internal import ApusClient
+internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusSecurity
 
 /// How a line becomes a record.
 struct LineForm {
@@ -52,7 +52,7 @@ struct LineForm {
 
     private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
         let object: JSONValue
-        do { object = try JSONValue(line) } catch {
+        do { object = try JSONValue(line, limits: JSONLimits(bytes: .max, isLenient: true)) } catch {
             throw Malformed(reason: line.text == nil ? "is not UTF-8" : "is \(error)")
         }
         // A forgotten value must not become a tombstone.
