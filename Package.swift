@@ -67,6 +67,8 @@ let package = Package(
         module("RecordFormat", ["ApusPrimitives", "CApusZstd", "CApusLZ4"]),
         module("Codecs", ["ApusPrimitives"]),
         module("JSON", ["ApusCodecs"]),
+        module("JSONText", ["ApusPrimitives"]),
+        module("Patterns", []),
         module("LogEngine", ["ApusRecordFormat", "ApusPrimitives"]),
         module("ObjectStorage", ["ApusPrimitives"]),
         module("Archive", ["ApusLogEngine", "ApusObjectStorage"]),
@@ -81,7 +83,8 @@ let package = Package(
         module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
         module("Balancing", ["ApusPrimitives"]),
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
-        module("Security", ["ApusPrimitives", "CApusTLS"]),
+        module("AccessControl", ["ApusWireProtocol", "ApusPrimitives"]),
+        module("Security", ["ApusJSONText", "ApusPrimitives", "CApusTLS"]),
         module("Requesting", ["ApusWireProtocol", "ApusSecurity", "ApusPrimitives"]),
         module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
         .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
@@ -93,11 +96,11 @@ let package = Package(
             ], exclude: ["Page"]),
 
         // The server's libraries. Each may also import what lies below those that it names.
-        module("Metadata", ["ApusWireProtocol", "ApusRecordFormat"]),
+        module("Metadata", ["ApusAccessControl", "ApusWireProtocol", "ApusRecordFormat"]),
         module("Peers", ["ApusRequesting", "ApusNetworking"]),
         module("ZooKeeper", ["ApusNetworking", "ApusSecurity"]),
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
-        module("CoordinatorShards", ["ApusMetadata"]),
+        module("CoordinatorShards", ["ApusMetadata", "ApusPatterns"]),
         module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusLogEngine"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
@@ -151,7 +154,8 @@ let package = Package(
 
         .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
-        tests("RecordFormatTests", ["ApusRecordFormat", "ApusPrimitives"]),
+        tests("JSONTextTests", ["ApusJSONText", "ApusPrimitives"]),
+        tests("RecordFormatTests", ["ApusJSONText", "ApusRecordFormat", "ApusPrimitives"]),
         tests(
             "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
             exclude: ["Golden"]),

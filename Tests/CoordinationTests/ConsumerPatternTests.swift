@@ -1,3 +1,4 @@
+import ApusPatterns
 import Testing
 
 @testable import ApusCoordinatorShards

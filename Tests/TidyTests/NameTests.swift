@@ -8,7 +8,7 @@ struct NameTests {
 
     /// Where the tables of groups, members, transactions, users and topics are.
     private static let folders = [
-        "Metadata", "CoordinatorShards", "Coordination/Controller/Machine",
+        "AccessControl", "Metadata", "CoordinatorShards", "Coordination/Controller/Machine",
         "Coordination/Raft/Machine", "Requests/Handlers", "Requests/Authorization",
         "Requests/Shards",
         "LogCore",

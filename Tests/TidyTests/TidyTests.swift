@@ -96,7 +96,7 @@ struct TidyTests {
     func ownership() {
         let modules: Set = [
             "Console", "Coordination", "CoordinatorShards", "Metadata", "Metrics", "Peers",
-            "Replication",
+            "AccessControl", "Patterns", "Replication",
             "Requests", "Server", "Settings", "ZooKeeper",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))

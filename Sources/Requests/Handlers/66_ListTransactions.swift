@@ -1,5 +1,6 @@
 internal import ApusCoordinatorShards
 internal import ApusNetworking
+internal import ApusPatterns
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

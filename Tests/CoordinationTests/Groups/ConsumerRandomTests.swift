@@ -1,3 +1,4 @@
+import ApusPatterns
 import ApusPrimitives
 import ApusWireProtocol
 import Testing

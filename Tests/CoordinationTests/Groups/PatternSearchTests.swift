@@ -1,3 +1,4 @@
+import ApusPatterns
 import ApusWireProtocol
 import Testing
 

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPatterns
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

@@ -1,4 +1,5 @@
 internal import ApusMetadata
+internal import ApusPatterns
 internal import ApusPrimitives
 
 /// Compares one pattern with all topic names, a slice at a time. It can pause inside a name.
@@ -38,7 +39,7 @@ struct PatternSearch: Sendable {
         run = program.map(PatternRun.init)
         self.names = names.makeIterator()
         budget -= Self.cost(ofReading: pattern)
-        budget -= (program?.instructions.count ?? 0) * Self.stepsPerInstruction
+        budget -= (program?.size ?? 0) * Self.stepsPerInstruction
     }
 
     /// Goes on until the budget is spent. It is overdrawn by the work for one byte at most.

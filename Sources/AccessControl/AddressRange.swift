@@ -57,7 +57,7 @@ package struct ClientHost: Sendable {
     /// nil also where no rule has a range, which saves reading it.
     package let address: IPAddress?
 
-    init(_ text: String, for rules: AccessRules) {
+    package init(_ text: String, for rules: AccessRules) {
         self.text = text
         // A link-local address ends in its interface, as in `fe80::1%eth0`.
         address = rules.hasRanges ? IPAddress(text.prefix { $0 != "%" }) : nil

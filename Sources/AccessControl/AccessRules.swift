@@ -20,6 +20,8 @@ package struct AccessRules: Equatable, Sendable {
     /// Changes whenever a rule is added or removed: the sum of their ids, which are random.
     package private(set) var digest: UInt64 = 0
 
+    package init() {}
+
     package var isEmpty: Bool { byPattern.isEmpty }
     var hasRanges: Bool { rangeCount > 0 }
     package var hasHosts: Bool { hostCount > 0 }
@@ -182,71 +184,12 @@ package struct AccessPolicy: Equatable, Sendable {
     package var allowsWithoutRules = false
 
     package init() {}
-}
 
-/// Who somebody is and what the rules say, for one request.
-package final class Access: Sendable {
-    package let principal: Principal
-    package var host: String { client.text }
-    private let client: ClientHost
-    package let image: MetadataImage
-    private let policy: AccessPolicy
-    private let denial = Guarded<Denial?>(nil)
-
-    package init(
-        of principal: Principal, from host: String, by policy: AccessPolicy, in image: MetadataImage
-    ) {
-        self.principal = principal
-        client = ClientHost(host, for: image.accessRules)
-        self.policy = policy
-        self.image = image
-    }
-
-    package func allows(_ wish: AccessOperation, _ resource: AccessResource) -> Bool {
-        if policy.superUsers.contains(principal) { return true }
-        let isAllowed =
-            image.accessRules.verdict(on: wish, of: principal, from: client, for: resource)
-            ?? policy.allowsWithoutRules
-        if !isAllowed { denial.withLock { $0 = Denial(wish: wish, resource: resource) } }
-        return isAllowed
-    }
-
-    /// Another client's rights under the same ACLs.
-    package func of(_ principal: Principal, from host: String) -> Access {
-        Access(of: principal, from: host, by: policy, in: image)
-    }
-
-    /// The last thing to which `allows` said no.
-    package var lastDenial: Denial? { denial.withLock { $0 } }
-
-    /// Whether there may be a resource of the type with which it is allowed.
-    package func allowsSomewhere(_ wish: AccessOperation, with type: AccessResourceType) -> Bool {
-        policy.superUsers.contains(principal)
-            || image.accessRules.allowsSomewhere(
-                wish, of: principal, from: client, with: type,
-                allowsWithoutRules: policy.allowsWithoutRules)
-    }
-
-    /// A bit for each of `operations` that is allowed, as Kafka numbers them (KIP-430).
-    package func allowed(among operations: Int32, _ resource: AccessResource) -> Int32 {
-        AccessOperation.allCases.reduce(0) { bits, operation in
-            let bit = Int32(1) << Int32(operation.rawValue)
-            return operations & bit != 0 && allows(operation, resource) ? bits | bit : bits
-        }
-    }
-}
-
-/// What somebody wanted and was not allowed.
-package struct Denial: Sendable, CustomStringConvertible {
-    package let wish: AccessOperation
-    let resource: AccessResource
-
-    /// Such as `Write on Topic 'orders'`.
-    package var description: String {
-        func capitalized(_ word: String) -> String {
-            word.prefix(1).uppercased() + word.dropFirst()
-        }
-        let name = String(decoding: resource.name.utf8.prefix(255), as: UTF8.self)
-        return "\(capitalized("\(wish)")) on \(capitalized("\(resource.type)")) '\(name)'"
+    package func allows(
+        _ wish: AccessOperation, of principal: Principal, from host: ClientHost,
+        _ resource: AccessResource, by rules: AccessRules
+    ) -> Bool {
+        if superUsers.contains(principal) { return true }
+        return rules.verdict(on: wish, of: principal, from: host, for: resource) ?? allowsWithoutRules
     }
 }

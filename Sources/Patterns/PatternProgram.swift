@@ -1,5 +1,5 @@
 /// A pattern as instructions: a non-deterministic automaton.
-struct PatternProgram: Sendable {
+package struct PatternProgram: Sendable {
     enum Instruction: Sendable {
         /// Takes one character of the set, and goes on with the next instruction.
         case take(ASCIISet)
@@ -13,6 +13,7 @@ struct PatternProgram: Sendable {
     }
 
     let instructions: [Instruction]
+    package var size: Int { instructions.count }
 
     /// Throws when there would be more than `sizeLimit` instructions.
     init(_ syntax: PatternSyntax, sizeLimit: Int) throws(TopicPatternError) {
@@ -98,7 +99,7 @@ struct PatternProgram: Sendable {
 }
 
 /// Runs a program over texts, all of its threads in step. Keeps its memory from one to the next.
-struct PatternRun {
+package struct PatternRun: Sendable {
     private let program: PatternProgram
     private var text: [UInt8] = []
     private var position = 0
@@ -112,15 +113,15 @@ struct PatternRun {
     private var reached: [Int]
     private var step = 0
     /// Instructions that were looked at, for all texts.
-    private(set) var steps = 0
+    package private(set) var steps = 0
 
-    init(of program: PatternProgram) {
+    package init(of program: PatternProgram) {
         self.program = program
         reached = Array(repeating: 0, count: program.instructions.count)
     }
 
     /// Starts on another text.
-    mutating func begin(_ name: String) {
+    package mutating func begin(_ name: String) {
         text.removeAll(keepingCapacity: true)
         text.append(contentsOf: name.utf8)
         next.removeAll(keepingCapacity: true)
@@ -130,7 +131,7 @@ struct PatternRun {
     }
 
     /// Whether the whole text matches; nil if `steps` reaches the limit before that is known.
-    mutating func resume(until limit: Int) -> Bool? {
+    package mutating func resume(until limit: Int) -> Bool? {
         while position < text.count {
             if next.isEmpty { return false }
             if steps >= limit { return nil }

@@ -5,15 +5,15 @@
 /// refused too. A name matches when the whole of it does.
 ///
 /// Matching takes time proportional to the name's length times the pattern's size, which is at most
-/// `sizeLimit` steps, whatever the pattern. For many names that may still be seconds, so `PatternSearch`
-/// works in slices.
+/// `sizeLimit` steps, whatever the pattern. For many names that may still be seconds, so a `PatternRun`
+/// can pause.
 package struct TopicPattern: Sendable {
     /// The most instructions that a pattern may become. Repetitions multiply: `a{1000}` is 1,000.
     package static let sizeLimit = 2_000
     /// The most bytes of its text, which is read in one step.
     private static let lengthLimit = 4_000
 
-    let program: PatternProgram
+    package let program: PatternProgram
 
     /// Reads the pattern; throws for syntax that is wrong or not supported, and for its size.
     package init(_ source: String) throws(TopicPatternError) {
@@ -46,7 +46,7 @@ package struct TopicPatternError: Error, Equatable, CustomStringConvertible {
     /// Where in the text, in Unicode scalars from 0; nil when it is about the whole.
     package let position: Int?
 
-    init(_ reason: String, at position: Int? = nil) {
+    package init(_ reason: String, at position: Int? = nil) {
         self.reason = reason
         self.position = position
     }
