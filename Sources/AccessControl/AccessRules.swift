@@ -190,6 +190,7 @@ package struct AccessPolicy: Equatable, Sendable {
         _ resource: AccessResource, by rules: AccessRules
     ) -> Bool {
         if superUsers.contains(principal) { return true }
-        return rules.verdict(on: wish, of: principal, from: host, for: resource) ?? allowsWithoutRules
+        return rules.verdict(on: wish, of: principal, from: host, for: resource)
+            ?? allowsWithoutRules
     }
 }

@@ -14,31 +14,15 @@ struct Logins {
     /// One more session ends the oldest: of its own user, if that has any.
     static let sessionLimit = 256
     static let sessionMilliseconds: Int64 = 8 * 3_600_000
-    /// Failed attempts in a minute.
-    static let attemptsPerAddress = 5
-    static let attemptsInAll = 100
 
     private var sessions: [Session] = []
-    private var attempts: [(address: String, time: MonotonicTime)] = []
-
-    /// Returns whether the attempt is allowed. It counts as failed until `open`, so that sending
-    /// many at once gains nothing.
-    mutating func countAttempt(from address: String, at now: MonotonicTime) -> Bool {
-        attempts.removeAll { now.milliseconds(since: $0.time) >= 60_000 }
-        guard attempts.count < Self.attemptsInAll,
-            attempts.count(where: { $0.address == address }) < Self.attemptsPerAddress
-        else { return false }
-        attempts.append((address, now))
-        return true
-    }
+    var attempts = LoginAttempts()
 
     mutating func open(
         _ token: String, for user: String?, revision: [Bytes]? = nil, from address: String,
         at now: MonotonicTime
     ) {
-        if let own = attempts.lastIndex(where: { $0.address == address }) {
-            attempts.remove(at: own)
-        }
+        attempts.succeeded(from: address)
         if sessions.count == Self.sessionLimit {
             sessions.remove(at: sessions.firstIndex { $0.user?.exact == user?.exact } ?? 0)
         }

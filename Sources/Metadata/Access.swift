@@ -21,7 +21,8 @@ package final class Access: Sendable {
     }
 
     package func allows(_ wish: AccessOperation, _ resource: AccessResource) -> Bool {
-        let isAllowed = policy.allows(wish, of: principal, from: client, resource, by: image.accessRules)
+        let isAllowed = policy.allows(
+            wish, of: principal, from: client, resource, by: image.accessRules)
         if !isAllowed { denial.withLock { $0 = Denial(wish: wish, resource: resource) } }
         return isAllowed
     }

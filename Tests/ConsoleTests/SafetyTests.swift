@@ -17,7 +17,7 @@ struct SafetyTests {
             reply.body.text?.split(separator: #"<script type="module">"#).last)
         let hash = Base64.encode(SHA2.sha256.digest(Array(script.utf8.dropLast("</script>".count))))
         let head = try #require(
-            reply.response.head(.known(reply.body.count), keepsAlive: true, at: Timestamp(0)).text)
+            reply.response.head(.known(reply.body.count), keepsAlive: true, date: "").text)
         #expect(
             head.contains("default-src 'none';") && head.contains("script-src 'sha256-\(hash)';"))
         #expect(script.contains("addEventListener('hashchange'"))
@@ -124,8 +124,8 @@ struct SafetyTests {
     func tables() {
         var logins = Logins()
         let now = MonotonicTime(nanoseconds: 0)
-        let allowed = (0..<200).count { logins.countAttempt(from: "\($0)", at: now) }
-        #expect(allowed == Logins.attemptsInAll)
+        let allowed = (0..<200).count { logins.attempts.begin(from: "\($0)", at: now) }
+        #expect(allowed == LoginAttempts.limitInAll)
         for token in 0...Logins.sessionLimit {
             logins.open("\(token)", for: nil, from: "", at: now)
         }

@@ -70,7 +70,8 @@ struct SearchTests {
             "key:", "header:=x", "Key:a", "partition:3", "a OR b", #""paid in"#, #"key:"a"#,
         ])
     func unknownTerms(search: String) {
-        let reply = fixture.send("POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#))
+        let reply = fixture.send(
+            "POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#))
         #expect(reply?.status == .badRequest)
         #expect(reply?.body.text?.hasPrefix("The search does not understand") == true)
     }
@@ -96,7 +97,8 @@ struct SearchTests {
     func meanings() throws {
         let search = #"user:42 key:"a b" $."a>b"=1"#
         let reply = try #require(
-            fixture.send("POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#)))
+            fixture.send("POST /filter", Bytes(#"{"search":\#(JSONValue.string(search).compact)}"#))
+        )
         #expect(
             try JSONValue(reply.body)["terms"]?.elements?.map(\.text) == [
                 "the text “user:42” anywhere", "“a b” in the key", "a JSON member a>b that is “1”",

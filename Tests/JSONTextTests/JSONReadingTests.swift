@@ -32,7 +32,9 @@ import Testing
 
     @Test("equality ignores the order of members, and not the spelling of text")
     func equality() {
-        let values: [JSONValue] = [["a": 1, "b": 2], ["b": 2, "a": 1], "\u{e9}", "e\u{301}", "1", 1]
+        let values: [JSONValue] = [
+            ["a": 1, "b": 2], ["b": 2, "a": 1], "\u{e9}", "e\u{301}", "1", 1,
+        ]
         #expect(Set(values).count == 5)
     }
 

@@ -27,7 +27,9 @@ import Testing
             writer.write(content: Bytes("é"))
         }
         let text = writer.finishText()
-        #expect(text == #"[-9223372036854775808,18446744073709551615,0,0.1,null,{"base64":"/w=="},"é"]"#)
+        #expect(
+            text == #"[-9223372036854775808,18446744073709551615,0,0.1,null,{"base64":"/w=="},"é"]"#
+        )
     }
 
     @Test("each kind of escaping reads back as the same text")

@@ -33,9 +33,13 @@ package struct HTTPResponse: Sendable {
         self.body = body
     }
 
-    package func head(_ length: Length, keepsAlive: Bool, at now: Timestamp) -> Bytes {
-        var text = "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n"
-        text += "Date: \(HTTPDate.text(now))\r\nContent-Type: \(contentType)\r\n"
+    /// - Parameter date: from `HTTPDate`.
+    package func head(_ length: Length, keepsAlive: Bool, date: String) -> Bytes {
+        var text = ""
+        text.reserveCapacity(256)
+        text += "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n"
+        text += "Date: \(date)\r\n"
+        if status != .noContent { text += "Content-Type: \(contentType)\r\n" }
         switch length {
         case .known(let count): text += "Content-Length: \(count)\r\n"
         case .chunked: text += "Transfer-Encoding: chunked\r\n"
@@ -64,7 +68,7 @@ enum HTTPChunk {
 }
 
 /// The time as a Date field has it: "Sun, 06 Nov 1994 08:49:37 GMT".
-enum HTTPDate {
+struct HTTPDate {
     private static let days = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
     private static let months = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
@@ -72,6 +76,17 @@ enum HTTPDate {
 
     /// The end of the year 9999.
     private static let last: Int64 = 253_402_300_799
+
+    private var latest: (second: Int64, text: String)?
+
+    /// As `HTTPDate.text`, but computed once a second.
+    mutating func text(at time: Timestamp) -> String {
+        let second = time.rawValue / 1000
+        if let latest, latest.second == second { return latest.text }
+        let text = Self.text(time)
+        latest = (second, text)
+        return text
+    }
 
     /// Times before 1970 are shown as 1970.
     static func text(_ time: Timestamp) -> String {

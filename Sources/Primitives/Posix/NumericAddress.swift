@@ -7,6 +7,12 @@ public enum NumericAddress {
         bytes(of: text).flatMap(self.text(of:))
     }
 
+    /// Whether a numeric address belongs to this machine's loopback interface.
+    public static func isLoopback(_ text: String) -> Bool {
+        guard let address = canonical(text) else { return false }
+        return address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
+    }
+
     /// The 4 or 16 bytes of an address; nil for what is none.
     public static func bytes(of text: String) -> [UInt8]? {
         if text.utf8.contains(0) { return nil }

@@ -113,7 +113,8 @@ struct NodeEntry: Equatable {
 
 extension NodeEntry {
     init?(_ data: Bytes) {
-        guard let json = try? JSONValue(data, limits: .guarded), let member = MeetingMember(json["node"]),
+        guard let json = try? JSONValue(data, limits: .guarded),
+            let member = MeetingMember(json["node"]),
             let process = json["process"]?.text.flatMap({ UUID128($0) }),
             let timeout = json["timeout"]?.index, ZooKeeperSession.timeouts.contains(Int64(timeout))
         else { return nil }

@@ -13,7 +13,8 @@ extension Output {
     func writeJSON(_ value: JSONValue) { writeJSON { $0.write(value) } }
 
     /// A list of values that `write` writes one by one.
-    func writeJSON<Elements: Sequence>(each elements: Elements, _ write: (Elements.Element) -> Void) {
+    func writeJSON<Elements: Sequence>(each elements: Elements, _ write: (Elements.Element) -> Void)
+    {
         writeJSON { $0.beginArray() }
         for element in elements { write(element) }
         writeJSON { $0.endArray() }
@@ -40,20 +41,26 @@ struct JSONObject {
     mutating func add(_ field: StaticString, _ value: Int64) { add(field) { $0.write(value) } }
     mutating func add(_ field: StaticString, _ value: String) { add(field) { $0.write(value) } }
     mutating func add(_ field: StaticString, _ value: Bool) { add(field) { $0.write(value) } }
-    mutating func add(_ field: StaticString, json value: JSONValue) { add(field) { $0.write(value) } }
+    mutating func add(_ field: StaticString, json value: JSONValue) {
+        add(field) { $0.write(value) }
+    }
 
     mutating func add(_ field: StaticString, _ value: Int64?) {
         if let value { add(field, value) } else { add(field, json: .null) }
     }
 
-    mutating func add(_ field: StaticString, _ value: String?) { add(field, json: .optional(value)) }
+    mutating func add(_ field: StaticString, _ value: String?) {
+        add(field, json: .optional(value))
+    }
 
     mutating func add(_ field: StaticString, _ value: Bytes?) {
         add(field) { $0.write(content: value) }
     }
 
     mutating func add(_ field: StaticString, decimal value: Double) {
-        add(field, json: value.isFinite ? .number(Cell.decimal(value).shown(isHuman: false)) : .null)
+        add(
+            field, json: value.isFinite ? .number(Cell.decimal(value).shown(isHuman: false)) : .null
+        )
     }
 
     /// All fields of a structure.

@@ -16,7 +16,10 @@ enum ReassignmentFile {
         _ path: String, _ files: any FileSystem
     ) throws(ClientError) -> [TopicPartition: [BrokerID]] {
         let content: JSONValue
-        do { content = try JSONValue(saved: try files.readToEnd(path, limit: largest), limits: limits) } catch {
+        do {
+            content = try JSONValue(
+                saved: try files.readToEnd(path, limit: largest), limits: limits)
+        } catch {
             throw .invalid("\(path): \(error)")
         }
         guard let entries = content["partitions"]?.elements else {

@@ -52,7 +52,8 @@ struct LineForm {
 
     private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
         let object: JSONValue
-        do { object = try JSONValue(line, limits: JSONLimits(bytes: .max, isLenient: true)) } catch {
+        do { object = try JSONValue(line, limits: JSONLimits(bytes: .max, isLenient: true)) } catch
+        {
             throw Malformed(reason: line.text == nil ? "is not UTF-8" : "is \(error)")
         }
         // A forgotten value must not become a tombstone.
