@@ -13,7 +13,7 @@ struct BrokerDirectory {
     private(set) var controller: BrokerID?
     /// Metadata has named all brokers. Other responses name only a leader or a coordinator.
     private(set) var knowsAll = false
-    private var clusterID: String?
+    private(set) var clusterID: String?
     /// The brokers before the last rebootstrap. They are a last resort, because the bootstrap
     /// servers may be the ones that stay down.
     private var former: [Endpoint] = []

@@ -67,6 +67,12 @@ extension Cluster {
         }
     }
 
+    /// The cluster's id, which is asked for only once. Empty if the cluster is too old to have one.
+    package func identifier() async throws -> String {
+        if let known = brokers.clusterID { return known }
+        return try await describe(topics: []).clusterID ?? ""
+    }
+
     /// The brokers, and topics by name; nil for all.
     ///
     /// - Parameter limit: nil for the cluster's time limit.

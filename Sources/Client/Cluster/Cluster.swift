@@ -21,7 +21,7 @@ package actor Cluster {
     nonisolated let tasks: TaskSet
     /// nil for Swift's global executor.
     nonisolated let executor: (any TaskExecutor)?
-    private let network: any Network
+    nonisolated let network: any Network
     /// Open, or being opened.
     private var connections: [Line: (number: Int, opened: Promise<BrokerConnection>)] = [:]
     private var connectionCount = 0

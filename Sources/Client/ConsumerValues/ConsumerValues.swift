@@ -130,7 +130,7 @@ public struct GroupOffset: Sendable, Hashable {
     /// Text that the coordinator stores with the offset.
     public var metadata: String
     /// Zero if it is not known.
-    var topicID = TopicID.zero
+    package var topicID = TopicID.zero
 
     /// Creates an offset to commit.
     public init(_ offset: Int64, leaderEpoch: Int32? = nil, metadata: String = "") {

@@ -96,7 +96,7 @@ extension KafkaError {
 
     /// What a public method throws for `error`: internal errors become `KafkaError`s, and all
     /// others stay as they are.
-    static func wrapping(_ error: any Error) -> any Error {
+    package static func wrapping(_ error: any Error) -> any Error {
         if let error = error as? ClientError { return KafkaError(error) }
         if error is NetworkError { return KafkaError(.unreachable, "\(error)") }
         return error

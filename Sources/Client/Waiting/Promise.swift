@@ -3,8 +3,8 @@ internal import Synchronization
 /// A result that arrives once, from any thread, and for which any number of tasks may wait.
 ///
 /// States: *open*, with its observers; *finished*, for good. The first `finish` wins.
-final class Promise<Value: Sendable>: Sendable {
-    typealias Outcome = Result<Value, any Error>
+package final class Promise<Value: Sendable>: Sendable {
+    package typealias Outcome = Result<Value, any Error>
     typealias Observer = @Sendable (Outcome) -> Void
 
     private struct State {
@@ -15,11 +15,13 @@ final class Promise<Value: Sendable>: Sendable {
 
     private let state = Mutex(State())
 
+    package init() {}
+
     /// nil while it is open.
-    var outcome: Outcome? { state.withLock { $0.outcome } }
+    package var outcome: Outcome? { state.withLock { $0.outcome } }
 
     /// Returns false, and changes nothing, if it was finished before.
-    @discardableResult func finish(_ outcome: Outcome) -> Bool {
+    @discardableResult package func finish(_ outcome: Outcome) -> Bool {
         let observers: [Int: Observer]? = state.withLock { state in
             guard state.outcome == nil else { return nil }
             state.outcome = outcome
@@ -50,7 +52,7 @@ final class Promise<Value: Sendable>: Sendable {
     }
 
     /// Waits for the result. Cancelling the task ends this wait only, with `CancellationError`.
-    var value: Value {
+    package var value: Value {
         get async throws {
             if let outcome { return try outcome.get() }
             let own = Promise()
@@ -73,5 +75,5 @@ final class Promise<Value: Sendable>: Sendable {
 }
 
 extension Promise where Value == Void {
-    func succeed() { finish(.success(())) }
+    package func succeed() { finish(.success(())) }
 }

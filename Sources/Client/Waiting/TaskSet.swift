@@ -1,7 +1,7 @@
 internal import Synchronization
 
 /// Background tasks that end with their owner.
-final class TaskSet: Sendable {
+package final class TaskSet: Sendable {
     private struct State {
         var running: [Int: Task<Void, Never>] = [:]
         var nextNumber = 0
@@ -11,10 +11,10 @@ final class TaskSet: Sendable {
     private let state = Mutex(State())
     private let executor: (any TaskExecutor)?
 
-    init(on executor: (any TaskExecutor)?) { self.executor = executor }
+    package init(on executor: (any TaskExecutor)?) { self.executor = executor }
 
     /// Runs `work`, which must return soon after it is cancelled. Returns nil once closed.
-    @discardableResult func start(_ work: @escaping @Sendable () async -> Void) -> Task<
+    @discardableResult package func start(_ work: @escaping @Sendable () async -> Void) -> Task<
         Void, Never
     >? {
         state.withLock { state in
@@ -35,13 +35,13 @@ final class TaskSet: Sendable {
     }
 
     /// Waits until the tasks that run now have ended.
-    func wait() async {
+    package func wait() async {
         let running = state.withLock { $0.running.sorted { $0.key < $1.key }.map(\.value) }
         for task in running { await task.value }
     }
 
     /// Cancels the tasks and waits until they have ended.
-    func close() async {
+    package func close() async {
         let running = state.withLock { state in
             state.isClosed = true
             return state.running.sorted { $0.key < $1.key }.map(\.value)
