@@ -42,6 +42,7 @@ let package = Package(
         .library(name: "LogCore", targets: ["LogCore"]),
         .library(name: "ApusClient", targets: ["ApusClient"]),
         .library(name: "ApusJSON", targets: ["ApusJSON"]),
+        .library(name: "ApusS3", targets: ["ApusS3"]),
         .library(name: "ApusServer", targets: ["ApusServer", "LogCore"]),
         .library(name: "ApusEvents", targets: ["ApusEvents"]),
         .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
@@ -85,6 +86,7 @@ let package = Package(
         module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
         module("AccessControl", ["ApusWireProtocol", "ApusPrimitives"]),
         module("Security", ["ApusJSONText", "ApusPrimitives", "CApusTLS"]),
+        module("S3", ["ApusObjectStorage", "ApusNetworking", "ApusSecurity", "ApusJSONText"]),
         module("Requesting", ["ApusWireProtocol", "ApusSecurity", "ApusPrimitives"]),
         module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
         .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
@@ -133,14 +135,14 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "ApusLogInspection", "ApusWireProtocol",
-                "ApusRecordFormat", "ApusZooKeeper",
+                "ApusRecordFormat", "ApusZooKeeper", "ApusS3",
                 "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
             "ApusSimulate",
             [
                 "ApusSimulation", "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol",
-                "ApusSecurity", "ApusRecordFormat",
+                "ApusSecurity", "ApusRecordFormat", "ApusS3",
                 "ApusPrimitives",
             ], path: "Sources/simulate"),
         executable(
@@ -170,6 +172,7 @@ let package = Package(
             ]),
         tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
+        tests("S3Tests", ["ApusS3"]),
         tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
         tests(
             "ConsoleTests",

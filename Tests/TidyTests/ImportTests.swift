@@ -25,6 +25,7 @@ struct ImportTests {
         ],
         "AccessControl": ["WireProtocol"],
         "Security": ["JSONText", "Primitives", "CTLS"],
+        "S3": ["ObjectStorage", "Networking", "Security", "JSONText"],
         "Requesting": ["WireProtocol", "Security"],
         "Metadata": ["AccessControl", "WireProtocol", "RecordFormat"],
         "Peers": ["Requesting", "Networking"],
@@ -48,11 +49,11 @@ struct ImportTests {
         "controllerd": ["Server"],
         "apus": [
             "Client", "Security", "LogInspection", "WireProtocol", "RecordFormat", "Balancing",
-            "Settings", "Primitives", "ZooKeeper",
+            "Settings", "Primitives", "ZooKeeper", "S3",
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Security", "Primitives",
+            "Security", "Primitives", "S3",
         ],
         "wiregen": [],
         "Benchmarks": [
