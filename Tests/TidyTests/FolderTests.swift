@@ -13,10 +13,11 @@ struct FolderTests {
             "Recovery", "Log", "Cleaner", "Directory",
         ],
         "Events": ["Values", "Backend", "Log", "State", "Work", "Jobs"],
+        "Archive": ["Formats", "Reading", "Uploading"],
         "LogInspection": ["Files", "Verify"],
         "LogCore": [
             "Records", "Catalog", "Logs", "KeyIndex", "Partitions", "Topics", "Reading", "Cursors",
-            "Transactions", "Backup", "Adoption", "Store", "ReadOnly",
+            "Transactions", "Backup", "Archiving", "Adoption", "Store", "ReadOnly",
         ],
         "Client": [
             "Values", "Waiting", "Connections", "Cluster", "Admin", "Producing", "Assignors",

@@ -28,6 +28,7 @@ struct GuideTests {
             "README.md", "docs/library/store.md", "docs/client/guide.md",
             "docs/client/producing.md", "docs/client/consuming.md",
             "docs/library/embedded-broker.md", "docs/library/store-backups.md",
+            "docs/library/store-archives.md",
             "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
             "docs/library/choosing.md", "docs/library/event-log.md", "docs/library/stream-jobs.md",
             "Sources/LogCore/LogCore.docc/LogCore.md",

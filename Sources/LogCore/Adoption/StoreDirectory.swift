@@ -5,9 +5,16 @@ internal import ApusPrimitives
 package enum StoreDirectory {
     /// For `LogDirectory.open`. They finish an interrupted backup to the directory, and remove the
     /// `TransactionNote` at a clean stop.
-    package static var hooks: LogDirectory.Hooks {
+    ///
+    /// They refuse a store whose restore has not finished, and one that has evicted records.
+    package static var hooks: LogDirectory.Hooks { hooks(readsArchive: false) }
+
+    /// - Parameter readsArchive: the owner is a store that can read evicted records.
+    static func hooks(readsArchive: Bool) -> LogDirectory.Hooks {
         var hooks = LogDirectory.Hooks()
         hooks.didLock = { (path, files) throws(LogError) in
+            try ArchiveLedger.read(in: path, files)?
+                .requireUsable(in: path, files, readsArchive: readsArchive)
             try BackupDirectory(path: path, files: files).prepareForOpening()
         }
         hooks.willMarkClean = { (context, logs) throws(LogError) in

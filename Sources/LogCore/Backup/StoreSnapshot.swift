@@ -9,10 +9,13 @@ struct StoreSnapshot: Sendable {
     struct Partition: Sendable {
         let core: PartitionCore
         let listing: LogListing
+        /// Below the end only if a broker has left a transaction open.
+        let stableEnd: Offset
 
         fileprivate init(_ core: PartitionCore) throws(LogStoreError) {
             self.core = core
             listing = try core.calling { () throws(LogError) in try core.log.listing }
+            stableEnd = Offset(try core.stableEnd)
         }
 
         /// Its directory, relative to the store's.

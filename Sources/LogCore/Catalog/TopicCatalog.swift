@@ -45,6 +45,9 @@ struct TopicCatalog: Sendable, Equatable {
         /// The numbers of partitions that the topic had before it grew without `movingKeys`.
         var earlierCounts: [Int] = []
 
+        /// Compaction and key indexes need all records on the disk.
+        var allowsEviction: Bool { settings.cleanup == .delete && !settings.indexesKeys }
+
         /// A cluster's id, which may be any text, as one word.
         static func word(_ cluster: String) -> String {
             String(cluster.map { $0.isWhitespace ? "_" : $0 })

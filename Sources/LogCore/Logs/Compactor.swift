@@ -48,8 +48,10 @@ final class Compactor: Sendable {
     }
 
     /// Runs `body` after the pass under way, and lets no other begin meanwhile.
-    func whilePaused<Success: Sendable>(_ body: () throws -> Success) rethrows -> Success {
-        try pass.withLock { _ in try body() }
+    func whilePaused<Success: Sendable, Failure: Error>(
+        _ body: () throws(Failure) -> Success
+    ) throws(Failure) -> Success {
+        try pass.withLock { (_) throws(Failure) in try body() }
     }
 
     /// Ends the pass under way, lets no other begin, and returns when no pass runs any more.

@@ -22,11 +22,16 @@ package final class DiskQueue: Sendable {
         /// The jobs from `head` on; those before it have begun.
         var waiting: [Job?] = []
         var head = 0
+        /// Calls that wait for something slower than the disk.
+        var blocked = 0
+
+        /// How many more jobs may run now.
+        func room(width: Int) -> Int { width + min(blocked, 64) - (threadCount - idle.count) }
 
         /// A thread to wake for a new job; nil where all are at work and get to it.
         mutating func idleThread(width: Int) -> DispatchQueue? {
+            guard room(width: width) > 0 else { return nil }
             if let thread = idle.popLast() { return thread }
-            guard threadCount < width else { return nil }
             threadCount += 1
             return DispatchQueue(label: "apus.store.\(threadCount)")
         }
@@ -52,7 +57,7 @@ package final class DiskQueue: Sendable {
     private let width: Int
 
     /// - Parameter width: how many jobs run at once; 1 at least.
-    package init(width: Int) { self.width = max(width, 1) }
+    package init(width: Int) { self.width = min(max(width, 1), 1 << 20) }
 
     /// Runs `body` on one of the threads. It is not cut short when the task is cancelled.
     package func run<Success: Sendable>(
@@ -65,6 +70,17 @@ package final class DiskQueue: Sendable {
             }
         }
     }
+
+    /// Lets one more job run until `narrow`, so that a call which waits for the archive holds up no other.
+    func widen() {
+        let thread = state.withLock { state in
+            state.blocked += 1
+            return state.head < state.waiting.count ? state.idleThread(width: width) : nil
+        }
+        if let thread { thread.async { self.work(on: thread) } }
+    }
+
+    func narrow() { state.withLock { $0.blocked -= 1 } }
 
     private func submit(_ job: @escaping Job) {
         let thread = state.withLock { state in
@@ -80,7 +96,7 @@ package final class DiskQueue: Sendable {
 
     private func runNext(on thread: DispatchQueue) -> (@Sendable () -> Void)? {
         let job = state.withLock { state in
-            let job = state.next()
+            let job = state.room(width: width) < 0 ? nil : state.next()
             if job == nil { state.idle.append(thread) }
             return job
         }

@@ -11,11 +11,15 @@ final class StoreLog: Sendable {
     static let chunkBytes = 256 << 10
 
     let log: Log
+    let archive: StoreArchive?
     let followers = Followers()
     private let end = Guarded<LogStoreError?>(nil)
     private let isReplica = Atomic<Bool>(false)
 
-    init(_ log: Log) { self.log = log }
+    init(_ log: Log, _ archive: StoreArchive? = nil) {
+        self.log = log
+        self.archive = archive
+    }
 
     /// Makes every later call fail with `error`, and wakes those who wait for records.
     func finish(_ error: LogStoreError) {
@@ -51,12 +55,19 @@ final class StoreLog: Sendable {
                 return .belongsToCluster(path: log.context.path)
             }
         }
+        if case .offsetOutOfRange(let requested, let start, let end) = error, let archive {
+            return .offsetOutOfRange(
+                requested: requested.rawValue, start: archive.start(of: log, local: start).rawValue,
+                end: end.rawValue)
+        }
         return LogStoreError(error, topic: log.topicPartition.topic)
     }
 
+    /// The first offset that can be read, from the disk or from the archive.
     var startOffset: Int64 {
         get throws(LogStoreError) {
-            try calling { () throws(LogError) in try log.logStartOffset }.rawValue
+            let local = try calling { () throws(LogError) in try log.logStartOffset }
+            return (archive?.start(of: log, local: local) ?? local).rawValue
         }
     }
 
@@ -73,6 +84,7 @@ final class StoreLog: Sendable {
         }
     }
 
+    /// Its start is the one on the disk.
     var bounds: LogBounds {
         get throws(LogStoreError) { try calling { () throws(LogError) in try log.bounds } }
     }

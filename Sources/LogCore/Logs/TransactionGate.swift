@@ -19,6 +19,8 @@ final class TransactionGate: Sendable {
 
     /// The store's. It is here because every partition knows this object.
     let reserve: StoreReserve
+    /// The store's too; nil without one.
+    let archive: StoreArchive?
     private let progress = Guarded(Progress(), rank: .transactions)
     /// Held while markers are written.
     private let ends = Guarded((), rank: .markers)
@@ -26,7 +28,10 @@ final class TransactionGate: Sendable {
     /// Markers of a committed transaction are owed. Set under both locks.
     private let owesCommit = Atomic<Bool>(false)
 
-    init(_ reserve: StoreReserve = .none) { self.reserve = reserve }
+    init(_ reserve: StoreReserve = .none, _ archive: StoreArchive? = nil) {
+        self.reserve = reserve
+        self.archive = archive
+    }
 
     // MARK: Beside transactions
 

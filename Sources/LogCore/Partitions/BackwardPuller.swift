@@ -26,10 +26,10 @@ struct BackwardPuller: Sendable {
     mutating func pull() throws(LogStoreError) -> [LogRecord] {
         partition.transactions.awaitEnds()
         while true {
-            let bounds = try partition.bounds
-            upper = min(upper, bounds.stableEnd)
-            guard upper > bounds.start else { return [] }
-            window = min(window, upper - bounds.start)
+            upper = min(upper, try partition.stableEnd)
+            let start = try partition.startOffset
+            guard upper > start else { return [] }
+            window = min(window, upper - start)
             let lower = upper - window
             var (records, next, reads): ([LogRecord], Int64, Int) = ([], lower, 0)
             while next < upper, reads < Self.readsPerWindow {

@@ -12,14 +12,13 @@ extension PartitionCore {
     ) throws -> Int64 {
         if let ending { throw ending }
         let (before, end, room) = (offsets.lowerBound, offsets.upperBound, buffer.capacity)
-        let found: CommittedSlice
-        do throws(LogError) {
-            found = try log.readCommitted(
-                from: Offset(before), upTo: Offset(end), maxBytes: room, withTrust: false)
+        let found: StoreLog.Batches
+        do throws(LogStoreError) {
+            found = try storeLog.batches(from: before, upTo: Offset(end), maxBytes: room)
         } catch {
-            return try resumeOffset(after: translate(error), at: before)
+            return try resumeOffset(after: error, at: before)
         }
-        guard let region = found.slice.region else { return end }
+        guard let region = found.region else { return end }
         if region.count > room { buffer = ByteStorage(capacity: region.count) }
         var batches = RecordBatches(try region.bytes(in: buffer))
         let limit = log.configuration.decompressionLimit

@@ -39,20 +39,15 @@ extension PartitionCore {
         {
             let before = chunk.next
             let wanted = min(step, max(bytesLeft, 1))
-            let found: CommittedSlice
-            do throws(LogError) {
-                found =
-                    isCommitted
-                    ? try log.readCommitted(
-                        from: Offset(before), maxBytes: wanted, withTrust: false)
-                    : CommittedSlice(
-                        slice: try log.read(
-                            from: Offset(before), maxBytes: wanted, withTrust: false), aborted: [])
+            let found: StoreLog.Batches
+            do throws(LogStoreError) {
+                found = try storeLog.batches(
+                    from: before, maxBytes: wanted, isCommitted: isCommitted)
             } catch {
-                chunk.next = try resumeOffset(after: translate(error), at: before)
+                chunk.next = try resumeOffset(after: error, at: before)
                 continue
             }
-            guard let region = found.slice.region else { break }
+            guard let region = found.region else { break }
             bytesLeft -= region.count
             step = min(step * 2, maxBytes)
             let bytes = try region.bytes(in: ByteStorage(capacity: region.count))

@@ -26,7 +26,7 @@ final class PartitionCore: Sendable {
 
     init(_ log: Log, clock: any Clock, _ transactions: TransactionGate) {
         self.log = log
-        storeLog = StoreLog(log)
+        storeLog = StoreLog(log, transactions.archive)
         self.clock = clock
         self.transactions = transactions
         topic = log.topicPartition.topic
@@ -158,15 +158,15 @@ final class PartitionCore: Sendable {
         case .latest: return try stableEnd
         case .offset(let offset): return offset
         case .time(let time):
-            let found = try calling { () throws(LogError) in
-                try log.offset(forTimestamp: Timestamp(time))
+            if let found = try storeLog.offset(forTimestamp: Timestamp(time)) {
+                return found.rawValue
             }
-            if let found { return found.offset.rawValue }
             return try stableEnd
         }
     }
 
     func deleteRecords(before offset: Int64) throws(LogStoreError) {
         try calling { () throws(LogError) in try log.advanceLogStart(to: Offset(offset)) }
+        storeLog.archive?.update(log) { $0.deletedBelow = max($0.deletedBelow, Offset(offset)) }
     }
 }

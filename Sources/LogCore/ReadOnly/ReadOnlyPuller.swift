@@ -164,6 +164,10 @@ struct ReadOnlyPuller: Sendable {
                 return min(try partition.offset(at: Timestamp(time), from: start) ?? end, end)
             }
         }
+        switch position {
+        case .earliest, .time: try partition.requireNothingEvicted(justBelow: offset)
+        case .latest, .offset: break
+        }
         return Place(walk: walk(partition, from: offset), isAtEarliest: position == .earliest)
     }
 }
@@ -183,6 +187,21 @@ extension ReadOnlyStore {
 }
 
 extension PartitionOnDisk {
+    /// Refuses a position that has only found the first record on the disk, when older ones are in the archive.
+    fileprivate func requireNothingEvicted(justBelow offset: Offset) throws {
+        let ledger: ArchiveLedger?
+        do throws(LogError) { ledger = try ArchiveLedger.read(in: root, files) } catch {
+            throw LogStoreError(error)
+        }
+        guard let entry = ledger?.entry(id, of: topicID), entry.start(ofLogAt: offset) < offset,
+            try offset <= startOffset()
+        else { return }
+        throw LogStoreError.io(
+            path: directory,
+            reason: "the records of \(id) below offset \(offset) are only in the archive, which a "
+                + "ReadOnlyStore does not read: start at that offset or later")
+    }
+
     /// Nothing follows the open transaction of a store, so its batches are the last ones.
     fileprivate func endBeforeOpenTransaction() throws -> Offset {
         var end = try endOffset()

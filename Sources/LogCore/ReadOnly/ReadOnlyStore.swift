@@ -66,6 +66,9 @@ public final class ReadOnlyStore: Sendable {
         _ = try translatingErrors { try files.list(path) }
         do throws(LogError) {
             try BackupDirectory(path: path, files: files).requireReconciled()
+            // Reading checks for evicted records.
+            try ArchiveLedger.read(in: path, files)?.requireUsable(
+                in: path, files, readsArchive: true)
         } catch {
             throw LogStoreError(error)
         }

@@ -139,7 +139,7 @@ extension LogStoreError {
         case .io(let failure): self.init(failure)
         case .offline(let path, let cause): self = .offline(path: path, reason: cause.description)
         case .lockedByAnotherProcess(let path): self = .locked(path: path)
-        case .directoryOfPartition(let path):
+        case .directoryOfPartition(let path), .unusableDirectory(let path, _):
             self = .io(path: path, reason: error.description)
         case .corrupt(let file, let position, let reason):
             self = .damaged(file: file, position: position, reason: reason)

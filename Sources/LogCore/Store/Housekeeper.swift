@@ -25,6 +25,23 @@ enum Housekeeper {
         }
     }
 
+    /// Uploads and sweeps have a thread each. A failure is in the store's `archiveStatus`, and is logged.
+    static func startArchiving(_ store: LogStore, every interval: Duration) {
+        let milliseconds = Int(min(max(interval.milliseconds, 1), Int64(Int32.max)))
+        schedule(store, on: queue("archive"), every: .milliseconds(milliseconds)) { store in
+            try? store.runArchivePass()
+            return !store.compactor.isStopped
+        }
+        // At most once a minute, so that a store which refuses deletions is not listed all the time.
+        schedule(store, on: queue("sweep"), every: .milliseconds(max(milliseconds, 60_000))) {
+            store in
+            do throws(LogStoreError) { try store.archiver?.sweep() } catch {
+                if error != .closed { store.world.log(.warn, "cannot sweep the archive: \(error)") }
+            }
+            return !store.compactor.isStopped
+        }
+    }
+
     private static func queue(_ work: String) -> DispatchQueue {
         DispatchQueue(label: "apus.store.\(work)", qos: .utility)
     }

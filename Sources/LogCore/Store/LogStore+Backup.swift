@@ -31,7 +31,7 @@ extension LogStore {
     /// - Parameter path: a directory outside the store that is missing, is empty, or holds a backup of
     ///   this store.
     /// - Throws: `io` for any other directory, including a backup whose records were changed by opening
-    ///   it and writing to it; `io` for a store in memory;
+    ///   it and writing to it; `io` for a store in memory, or one that has evicted records;
     ///   `locked` if the directory is in use; `damaged` if a partition is;
     ///   `storageFull`, `closed`, `offline`.
     @discardableResult
@@ -58,6 +58,9 @@ extension LogStore {
         try withState { _ in }
         let target = BackupDirectory(path: Self.normalized(path), files: world.files)
         if world.files is MemoryFileSystem { throw Self.refusal(path, "the store is in memory") }
+        try requireNothingEvicted(from: withState { Array($0.topics.values) }) {
+            Self.refusal(path, $0 + "; LogStore.restore makes a complete copy")
+        }
         let id = try storeID()
         guard !path.isEmpty, !path.utf8.contains(0), try isOutside(target.path) else {
             throw Self.refusal(path, "it must be a directory outside the store")
@@ -83,7 +86,7 @@ extension LogStore {
     }
 
     /// - Precondition: `changes` is held.
-    private func snapshot() throws(LogStoreError) -> StoreSnapshot {
+    func snapshot() throws(LogStoreError) -> StoreSnapshot {
         let state = try withState { $0 }
         return try StoreSnapshot(of: Array(state.topics.values), state.catalog, transactions)
     }

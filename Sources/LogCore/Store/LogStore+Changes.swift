@@ -104,6 +104,11 @@ extension LogStore {
                 guard state.topics[core.name] === core else { throw .unknownTopic(core.name) }
                 return state.catalog
             }
+            if settings.cleanup != .delete || settings.indexesKeys {
+                try requireNothingEvicted(from: [core]) {
+                    .invalidSettings("the topic cannot be compacted or index its keys: " + $0)
+                }
+            }
             catalog[core.name] = TopicCatalog.Line(
                 state: .live, name: core.name, id: core.id, partitions: core.partitionCount,
                 settings: settings, cluster: catalog[core.name]?.cluster,
@@ -142,13 +147,21 @@ extension LogStore {
             if isClusterMember { return try withState { _ in } }
             try deletePassedRecords()
             _ = directory.housekeeping(
-                now: world.clock.wall(), expiresByAge: { _ in true }, willDelete: willDelete)
+                now: world.clock.wall(), expiresByAge: expiresByAge, willDelete: willDelete)
             reserve.reclaimSpace()
             try checkpoint()
             try finishingChange { () throws(LogStoreError) in
                 try changes.withLock { (_) throws(LogStoreError) in try finishDeletions() }
             }
         }
+    }
+
+    /// A log that has evicted records must not expire newer ones before them. See `expireEvicted`.
+    private func expiresByAge(_ partition: TopicPartition) -> Bool {
+        guard let archive = archiver?.archive, let log = directory.log(partition) else {
+            return true
+        }
+        return !archive.hasEvicted(log)
     }
 
     private func willDelete(from log: Log, before start: Offset) {
@@ -166,6 +179,7 @@ extension LogStore {
                 do throws(LogError) { try directory.writeCheckpoints() } catch {
                     throw LogStoreError(error)
                 }
+                try archiver?.archive.save()
             }
         }
     }
@@ -174,9 +188,13 @@ extension LogStore {
     /// to check. `follow` ends; every other call and sequence throws `closed`. Closing twice does
     /// nothing.
     ///
+    /// A store with an archive first uploads what is new, within `ArchiveSettings.closeTimeout`. If that fails,
+    /// it only warns: the next opening goes on with it.
+    ///
     /// - Throws: `offline`; `incomplete` on a full disk. The store is closed all the same, and the next
     ///   opening checks it.
     public func close() throws {
+        closeArchive()
         guard let topics = endState() else { return }
         for topic in topics { topic.finish(.closed) }
         compactor.stop()

@@ -48,6 +48,7 @@ public final class LogStore: Sendable {
     var reserve: StoreReserve { transactions.reserve }
     let cursors: CursorTable
     let compactor: Compactor
+    let archiver: Archiver?
     private let state: Guarded<State>
     /// Held while retention is applied, and by `close`. Locked before `changes`.
     let retention = Guarded((), rank: .retention)
@@ -76,6 +77,7 @@ public final class LogStore: Sendable {
         self.disk = disk
         compactor = Compactor(
             directory, clock: world.clock, memoryBytes: options.compactionMemoryBytes)
+        archiver = transactions.archive.map { Archiver($0, transactions.reserve, world: world) }
         self.state = Guarded(state, rank: .branch)
     }
 
@@ -98,7 +100,8 @@ public final class LogStore: Sendable {
     /// time.
     ///
     /// - Throws: `locked`; `damaged` for a list of topics or a checkpoint that cannot be read (a
-    ///   damaged partition throws when it is used, the others go on); `storageFull`, `io`.
+    ///   damaged partition throws when it is used, the others go on); `storageFull`; `io`, also
+    ///   for a store that has evicted records and is opened without its archive.
     public static func open(
         _ path: String, options: Options = Options(),
         progress: @escaping @Sendable (RecoveryProgress) -> Void = { _ in }
@@ -133,26 +136,40 @@ public final class LogStore: Sendable {
         do throws(LogError) {
             directory = try LogDirectory.open(
                 path, world: world, defaults: TopicSettings().logConfiguration,
-                hooks: StoreDirectory.hooks,
+                hooks: StoreDirectory.hooks(readsArchive: options.archive != nil),
                 progress: { found in HeldLocks.asAnotherThread { progress(RecoveryProgress(found)) }
                 })
         } catch {
             throw LogStoreError(error)
         }
         let isMember = try ClusterMembership(path: path, files: world.files).isMember()
+        let disk = DiskQueue(width: options.diskThreads)
+        var archive: StoreArchive?
+        if let settings = options.archive {
+            if isMember { throw refusingArchive(of: directory) }
+            archive = try StoreArchive(settings, in: directory, disk)
+        }
         let transactions = TransactionGate(
-            StoreReserve(in: directory, baseBytes: isMember ? 0 : reserveBytes))
+            StoreReserve(in: directory, baseBytes: isMember ? 0 : reserveBytes), archive)
         let state = try StoreOpening(
             directory: directory, world: world, transactions, isClusterMember: isMember
         ).run()
         let store = LogStore(
-            directory: directory, world: world, disk: DiskQueue(width: options.diskThreads),
-            options,
-            transactions, state, isClusterMember: isMember)
+            directory: directory, world: world, disk: disk, options, transactions, state,
+            isClusterMember: isMember)
         if let interval = options.housekeepingInterval {
             Housekeeper.start(store, every: interval)
         }
+        if let interval = options.archive?.interval {
+            Housekeeper.startArchiving(store, every: interval)
+        }
         return store
+    }
+
+    /// Leaves a broker's directory as cleanly stopped as it was.
+    private static func refusingArchive(of directory: LogDirectory) -> LogStoreError {
+        try? directory.close(brokerEpoch: directory.report.brokerEpoch)
+        return .belongsToCluster(path: directory.path)
     }
 
     // MARK: Topics

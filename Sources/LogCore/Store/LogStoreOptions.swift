@@ -15,6 +15,9 @@ extension LogStore {
         /// How many threads the async forms may use for the disk. They are made when needed.
         public var diskThreads = 8
 
+        /// Archives the store continuously, so that `restore` can bring it back; nil for no archive.
+        public var archive: ArchiveSettings?
+
         /// Gets a line when something happens that an operator might want to know: what recovery
         /// cut, segments deleted, the directory going offline. Called on any thread, also with the
         /// store's locks held: it must return soon, and not call the store.

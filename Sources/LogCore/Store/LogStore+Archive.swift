@@ -1,0 +1,222 @@
+internal import ApusArchive
+internal import ApusLogEngine
+package import ApusPrimitives
+internal import ApusRecordFormat
+internal import Dispatch
+
+extension LogStore {
+    /// How far the archive is behind; nil without `Options.archive`, and once the store is closed.
+    public var archiveStatus: ArchiveStatus? {
+        let status = archiver?.status(of: directory.logs { _ in true })
+        return directory.isLocked ? status : nil
+    }
+
+    /// Uploads what is new, and returns when a restore would have every append, transaction and cursor commit
+    /// that had returned before the call. Writers go on meanwhile.
+    ///
+    /// It then evicts, applies retention to evicted records, and deletes objects that are no longer needed.
+    /// All of it runs by itself at `ArchiveSettings.interval`.
+    ///
+    /// - Throws: `io` if the object store fails or holds another store's archive; `invalidSettings` without
+    ///   `Options.archive`; `damaged`, `storageFull`, `closed`, `offline`.
+    public func archiveNow() throws {
+        try runArchivePass()
+        try archiver?.sweep()
+    }
+
+    /// As the form that blocks.
+    public func archiveNow() async throws {
+        // On its own thread: it may take hours, and appends need those of the store.
+        try await DiskQueue(width: 1).run { try self.archiveNow() }
+    }
+
+    /// Makes the archive's place this store's, and uploads the store to it. **Whatever archive was there is
+    /// lost**, and a store that still writes to it stops archiving.
+    ///
+    /// Call it when archiving has stopped because the place is new, holds another store's archive, or has
+    /// records that this store has lost.
+    ///
+    /// - Throws: `io` if the place lacks records that this store has evicted; otherwise as `archiveNow`.
+    public func takeOverArchive() throws {
+        let archiver = try requireArchiver()
+        try archiver.exclusively { () throws(LogStoreError) in
+            try archiver.takeOver(directory.logs)
+        }
+        try runArchivePass()
+    }
+
+    /// As the form that blocks.
+    public func takeOverArchive() async throws {
+        try await DiskQueue(width: 1).run { try self.takeOverArchive() }
+    }
+
+    /// Builds a store from its archive: topics, settings, records and cursors as they were at one moment, with
+    /// whole transactions. Open it with `LogStore.open`.
+    ///
+    ///     try LogStore.restore(from: archive, to: "/var/lib/shop")
+    ///
+    /// It only reads the archive, so it may run beside the store that writes to it. With `localBytes` set,
+    /// topics that can be evicted stay in the archive, and the new store needs it to be opened.
+    ///
+    /// - Parameter path: a directory that is missing, is empty, or holds a restore that did not finish.
+    /// - Throws: `io` for any other directory, without an archive, or if the object store keeps failing;
+    ///   `damaged`, `locked`, `storageFull`.
+    @discardableResult
+    public static func restore(from archive: ArchiveSettings, to path: String) throws
+        -> RestoreSummary
+    {
+        try restore(from: archive, to: absolute(path), world: .posix(log: MessageLog(handler: nil)))
+    }
+
+    /// As the form that blocks.
+    @discardableResult
+    public static func restore(from archive: ArchiveSettings, to path: String) async throws
+        -> RestoreSummary
+    {
+        try await DiskQueue(width: 1).run { try restore(from: archive, to: path) }
+    }
+
+    /// As above, in a world of the caller's.
+    @discardableResult
+    package static func restore(from archive: ArchiveSettings, to path: String, world: World) throws
+        -> RestoreSummary
+    {
+        try StoreRestore(to: path, from: archive, world: world).run()
+    }
+
+    // MARK: Passes
+
+    private func requireArchiver() throws(LogStoreError) -> Archiver {
+        guard let archiver else {
+            throw .invalidSettings("the store has no archive: open it with Options.archive")
+        }
+        return archiver
+    }
+
+    /// `archiveNow` without the sweep.
+    func runArchivePass() throws(LogStoreError) {
+        let archiver = try requireArchiver()
+        try archiver.exclusively { () throws(LogStoreError) in
+            try upload(archiver)
+            for topic in try withState({ $0.topics.values.sorted { $0.name < $1.name } }) {
+                for partition in topic.present {
+                    do throws(LogStoreError) {
+                        try evict(partition, of: topic, archiver)
+                        try expireEvicted(partition, archiver.archive)
+                    } catch {
+                        guard case .unknownTopic = error else { throw error }
+                    }
+                }
+            }
+            archiver.note(nil)
+        }
+    }
+
+    private func upload(_ archiver: Archiver) throws(LogStoreError) {
+        let snapshots: Archiver.Snapshots = { () throws(LogStoreError) in
+            try self.changes.withLock { (_) throws(LogStoreError) in try self.snapshot() }
+        }
+        try archiver.upload(snapshots, compactor)
+    }
+
+    /// Uploads the last records if the object store lets it in time, and ends all use of the archive.
+    func closeArchive() {
+        guard let archiver, !archiver.archive.connection.isStopped else { return }
+        let archive = archiver.archive
+        let limit = min(max(archive.settings.closeTimeout.milliseconds, 0), Int64(Int32.max))
+        DispatchQueue(label: "apus.store.closing").asyncAfter(
+            deadline: .now() + .milliseconds(Int(limit))
+        ) {
+            [weak connection = archive.connection] in connection?.stop()
+        }
+        compactor.stop()
+        do throws(LogStoreError) {
+            try archiver.exclusively { () throws(LogStoreError) in try upload(archiver) }
+            // A program that runs only briefly would never sweep otherwise.
+            try? archiver.sweep()
+        } catch {
+            let reason = error == .closed ? "closeTimeout is over" : error.description
+            world.log(.warn, "the store is closed before all of it is archived: \(reason)")
+        }
+        archive.close()
+        // Waits for a pass that has begun meanwhile.
+        try? archiver.exclusively { () throws(LogStoreError) in }
+    }
+
+    // MARK: Eviction
+
+    /// Moves the log's start past the archived segments that it need not keep. Housekeeping deletes them.
+    ///
+    /// - Precondition: the newest catalog has the ledger's heads.
+    private func evict(_ partition: PartitionCore, of topic: TopicCore, _ archiver: Archiver)
+        throws(LogStoreError)
+    {
+        let (archive, log) = (archiver.archive, partition.log)
+        guard let localBytes = archive.settings.localBytes, let entry = archive.entry(of: log),
+            try withState({ $0.catalog[topic.name]?.allowsEviction }) == true
+        else { return }
+        let listing = try partition.calling { () throws(LogError) in try log.listing }
+        var (size, target) = (listing.segments.reduce(0) { $0 + $1.size }, listing.start)
+        for (segment, next) in zip(listing.segments, listing.segments.dropFirst()) {
+            size -= segment.size
+            guard size >= localBytes, next.base <= min(entry.head.end, entry.stableEnd) else {
+                break
+            }
+            target = max(target, next.base)
+        }
+        guard target > listing.start else { return }
+        // Not beside retention, a backup or a change of the settings.
+        try retention.withLock { [target] (_) throws(LogStoreError) in
+            try changes.withLock { (_) throws(LogStoreError) in
+                guard try withState({ $0.catalog[topic.name]?.allowsEviction }) == true else {
+                    return
+                }
+                let start = Offset(try partition.startOffset)
+                archive.update(log) {
+                    ($0.deletedBelow, $0.evictedBelow) = (
+                        max($0.deletedBelow, start), max($0.evictedBelow, target)
+                    )
+                }
+                try archiver.saveLedger()
+                try partition.calling { () throws(LogError) in try log.advanceLogStart(to: target) }
+            }
+        }
+    }
+
+    /// Applies retention to a partition that has evicted records. Its log cannot: it does not know their age.
+    private func expireEvicted(_ partition: PartitionCore, _ archive: StoreArchive)
+        throws(LogStoreError)
+    {
+        let log = partition.log
+        guard let entry = archive.entry(of: log), entry.hasEvicted else { return }
+        let configuration = log.configuration
+        var sizeLimit: Int64?
+        if configuration.retentionBytes >= 0 {
+            let unarchived = try partition.calling { () throws(LogError) in
+                try log.storedBytes(from: entry.head.end, upTo: Offset(.max))
+            }
+            sizeLimit = configuration.retentionBytes - unarchived
+        }
+        let (now, age) = (world.clock.wall().rawValue, configuration.retentionMilliseconds)
+        let oldestKept = age >= 0 && age <= now ? Timestamp(now - age) : nil
+        if oldestKept == nil, sizeLimit == nil { return }
+        let trim = try archive.connection.call {
+            archive.connection.reader.trim(
+                of: entry.archive, oldestKept: oldestKept, sizeLimit: sizeLimit, then: $0)
+        }
+        guard let start = trim?.start.rawValue, try start > partition.startOffset else { return }
+        prepareReaders(of: partition, forStart: start)
+        try partition.deleteRecords(before: start)
+        try checkpoint()
+    }
+
+    /// Refuses what would miss the evicted records of these topics.
+    func requireNothingEvicted(from topics: [TopicCore], _ refusal: (String) -> LogStoreError)
+        throws(LogStoreError)
+    {
+        guard let archive = archiver?.archive else { return }
+        for log in topics.flatMap(\.present).map(\.log) where archive.hasEvicted(log) {
+            throw refusal("some records of \(log.topicPartition) are only in the archive")
+        }
+    }
+}
