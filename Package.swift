@@ -170,6 +170,7 @@ let package = Package(
                 "ApusLogShapes", "LogCore", "ApusLogInspection", "ApusJSON", "ApusRecordFormat",
                 "ApusPrimitives",
             ]),
+        tests("ArchiveTests", ["ApusLogShapes", "ApusArchive", "LogCore"]),
         tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
         tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
         tests("S3Tests", ["ApusS3"]),
