@@ -32,6 +32,9 @@ struct DeadLetterBatches: Sendable {
     /// How many records of a stored batch are kept at once.
     private static let originalLimit: Int64 = 10_000
 
+    /// A copy cannot be decoded without these, which name the schemas of its key and value.
+    private static let schemaHeaders = [Bytes("__key_schema_id"), Bytes("__value_schema_id")]
+
     private var letters: ArraySlice<DeadLetter>
     private let key: SharePartitionKey
     private let topic: String
@@ -87,6 +90,7 @@ struct DeadLetterBatches: Sendable {
             var original = originals.records[letter.first]
             var headers = headers(
                 of: letter, notCopied: source != nil && original == nil ? originals.absence : nil)
+            headers += original?.headers.filter { Self.schemaHeaders.contains($0.key) } ?? []
             if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
                 if originals.codec != .none, count > 0 { break }
                 if let bytes = compressed(original, headers, like: originals.codec, at: now) {
