@@ -16,6 +16,10 @@ package import ApusPrimitives
     package let write: @Sendable (Value, Borrower) throws -> Void
     /// The value of some bytes, or of null. Throws a `CodecError`.
     package let read: @Sendable (Bytes?) throws -> Value
+    /// The asynchronous step before decoding. Most codecs have none.
+    package var preparation: CodecPreparation?
+    /// Like `read`, for a codec that also needs the record's headers.
+    var readInput: (@Sendable (CodecInput) throws -> Value)?
 
     package init(
         write: @escaping @Sendable (Value, Borrower) throws -> Void,
@@ -44,29 +48,44 @@ package import ApusPrimitives
         decodeNullable decode: @escaping @Sendable ([UInt8]?) throws -> Value
     ) {
         unsafe self.init(
-            write: { value, borrow in
-                let encoded: [UInt8]?
-                do { encoded = try encode(value) } catch {
-                    throw CodecError("cannot encode: \(error)", cause: error)
-                }
-                guard let encoded else { return try borrow(nil) }
-                try unsafe encoded.withUnsafeBytes { try unsafe borrow($0) }
-            },
+            write: Self.lending(encode),
             read: { encoded in
                 let array = unsafe encoded?.withUnsafeBytes { unsafe Array($0) }
                 do { return try decode(array) } catch { throw undecodable(error) }
             })
     }
 
+    static func lending(_ encode: @escaping @Sendable (Value) throws -> [UInt8]?)
+        -> @Sendable (Value, Borrower) throws -> Void
+    {
+        { value, borrow in
+            let encoded: [UInt8]?
+            do { encoded = try encode(value) } catch {
+                throw CodecError("cannot encode: \(error)", cause: error)
+            }
+            guard let encoded else { return try borrow(nil) }
+            try unsafe encoded.withUnsafeBytes { try unsafe borrow($0) }
+        }
+    }
+
     /// Like `codec`, with nil for null: a record without a key, or a tombstone.
     public static func optional<Wrapped>(_ codec: RecordCodec<Wrapped>) -> Self
     where Value == Wrapped? {
-        unsafe Self(
+        var result = unsafe Self(
             write: { value, borrow in
                 guard let value else { return try borrow(nil) }
                 try unsafe codec.write(value, borrow)
             },
             read: { try $0.map(codec.read) })
+        if let inner = codec.preparation {
+            result.preparation = CodecPreparation(
+                isReady: { $0.content == nil || inner.isReady($0) }, run: inner.run,
+                selfContained: inner.selfContained)
+        }
+        if let read = codec.readInput {
+            result.readInput = { $0.content == nil ? .none : .some(try read($0)) }
+        }
+        return result
     }
 
     /// A copy of the encoded bytes, or nil for null. Throws a `CodecError`.
@@ -92,7 +111,7 @@ private struct UnexpectedNull: Error, CustomStringConvertible {
     let description = "the bytes are null; use an optional type"
 }
 
-private func undecodable(_ error: any Error) -> CodecError {
+func undecodable(_ error: any Error) -> CodecError {
     CodecError("cannot decode: \(error)", cause: error)
 }
 

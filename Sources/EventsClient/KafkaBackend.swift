@@ -25,6 +25,8 @@ package struct KafkaBackend: EventBackend {
 
     var session: Session { get throws { try Session(try client.get()) } }
 
+    package func reportStall(_ message: String) { try? client.get().report(.stalled, message) }
+
     package func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool)
         async throws
     {

@@ -73,7 +73,8 @@ extension Kafka {
         _ machine: ConsumerMachine, _ hooks: ConsumerHooks, _ codecs: Codecs<Key, Value>,
         _ body: nonisolated(nonsending) (ConsumerRecords<Key, Value>) async throws -> Result
     ) async throws -> Result {
-        let driver = ConsumerDriver(machine, hooks: hooks, cluster)
+        let driver = ConsumerDriver(
+            machine, hooks: hooks, preparing: RecordPreparation(codecs.key, codecs.value), cluster)
         driver.start()
         let result: Result
         do {

@@ -136,7 +136,8 @@ public final class Kafka: Sendable {
 }
 
 /// The client reports through its events.
-struct NoLog: LogSink {
-    let minimum = LogLevel.error
-    func write(_ level: LogLevel, _ line: String) {}
+package struct NoLog: LogSink {
+    package let minimum = LogLevel.error
+    package init() {}
+    package func write(_ level: LogLevel, _ line: String) {}
 }

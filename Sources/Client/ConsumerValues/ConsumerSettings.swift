@@ -50,8 +50,8 @@ public struct ConsumerSettings: Sendable {
     public var verifiesChecksums = true
     /// The consumer's rack, so that it can fetch from the closest replica (`client.rack`).
     public var rack: String?
-    /// The loop throws when a partition or the coordinator has been unavailable for this long. nil
-    /// waits for ever.
+    /// The loop throws when a partition, the coordinator or a codec's schema registry has been
+    /// unavailable for this long. nil waits for ever.
     public var outageTimeout: Duration?
 
     // MARK: Offsets

@@ -72,6 +72,8 @@ struct FetchedRecords: Sendable {
     private var aborted: AbortedTransactions
     private var batch: OpenBatch?
     private var cursor: Records?
+    /// A record that `next` has returned, and is to return again.
+    var putBack: RawRecord?
 
     /// Throws unless the bytes move the position forward. A leader returns the first batch whole,
     /// however large it is (KIP-74), so fetching again would return the same bytes.
@@ -114,6 +116,7 @@ struct FetchedRecords: Sendable {
     /// The next record, in the order of offsets; nil after the last. Control records and those of
     /// aborted transactions are skipped.
     mutating func next() throws(ClientError) -> RawRecord? {
+        if putBack != nil { return putBack.take() }
         do throws(BatchError) {
             while true {
                 while let place = try cursor?.nextPlace() {

@@ -27,6 +27,7 @@ extension ConsumerDriver {
             }
             if needsAdvance { step { _, _ in } }
             if let record { return record }
+            try prepareNextRecord()
             guard try await follow(next, until: nil) else { return nil }
         }
     }
@@ -58,6 +59,7 @@ extension ConsumerDriver {
                 return nil
             }
             if needsAdvance { step { _, _ in } }
+            if records?.isEmpty != false { try prepareNextRecord() }
             if let records { return records }
             guard try await follow(next, until: deadline) else { return nil }
         }

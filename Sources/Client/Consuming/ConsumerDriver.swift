@@ -1,3 +1,4 @@
+internal import ApusCodecs
 internal import ApusPrimitives
 internal import Synchronization
 
@@ -18,19 +19,30 @@ final class ConsumerDriver: Sendable {
         var nextCommit = 0
         /// Why a commit failed while closing.
         var closingFailure: ConsumerFailure?
+        /// Whether a task runs the codecs' asynchronous step.
+        var isPreparing = false
+        /// Thrown to the loop once: that step has failed for longer than `outageTimeout`.
+        var preparationFailure: (any Error)?
         var timer = (time: MonotonicTime(nanoseconds: .max), changed: Promise<Void>())
     }
 
     let cluster: Cluster
     let settings: ConsumerSettings
     let state: Mutex<State>
+    private let preparation: PreparationAttempts?
     private let hooks: ConsumerHooks
     private let tasks: TaskSet
     private let closed = Promise<Void>()
     private let requests: ConsumerRequests
 
-    init(_ machine: ConsumerMachine, hooks: ConsumerHooks, _ cluster: Cluster) {
+    init(
+        _ machine: ConsumerMachine, hooks: ConsumerHooks, preparing step: RecordPreparation?,
+        _ cluster: Cluster
+    ) {
         (self.cluster, self.hooks, settings) = (cluster, hooks, machine.settings)
+        var machine = machine
+        preparation = step.map { PreparationAttempts($0, machine.settings, cluster) }
+        if let preparation { machine.fetcher.isReady = { preparation.isReady($0) } }
         state = Mutex(State(machine: machine, stalls: StallReporter(machine.stallSubject)))
         requests = ConsumerRequests(cluster)
         tasks = TaskSet(on: cluster.executor)
@@ -118,6 +130,29 @@ final class ConsumerDriver: Sendable {
     }
 
     // MARK: Effects
+
+    /// Starts an attempt to prepare the codecs for the record at which the loop has stopped, unless
+    /// one is under way. The record stays buffered, so the member can still commit and rebalance.
+    func prepareNextRecord() throws {
+        guard let preparation else { return }
+        let record = try state.withLock { state -> RawRecord? in
+            guard let record = state.machine.fetcher.unready, !state.isPreparing else { return nil }
+            if let failure = state.preparationFailure.take() {
+                state.machine.isLoopWaiting = false
+                throw failure
+            }
+            state.isPreparing = true
+            return record
+        }
+        guard let record else { return }
+        tasks.start { [self] in
+            var failure: (any Error)?
+            do { try await preparation.attempt(record) } catch {
+                failure = KafkaError.wrapping(error)
+            }
+            step { state, _ in (state.isPreparing, state.preparationFailure) = (false, failure) }
+        }
+    }
 
     private func carryOut(_ effect: ConsumerEffect) {
         switch effect {

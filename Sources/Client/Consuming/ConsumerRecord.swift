@@ -10,9 +10,13 @@ public struct ConsumerRecord<Key, Value>: Sendable {
     let codecs: Codecs<Key, Value>
 
     /// The key, decoded on each access. Throws `decodingFailed`, after which the loop can go on.
-    public var key: Key { get throws { try codecs.key.decode(rawKey) } }
+    public var key: Key {
+        get throws { try codecs.key.decode(rawKey, isKey: true, headers: raw.codecHeaders) }
+    }
     /// The value, decoded on each access. Throws `decodingFailed`, after which the loop can go on.
-    public var value: Value { get throws { try codecs.value.decode(rawValue) } }
+    public var value: Value {
+        get throws { try codecs.value.decode(rawValue, isKey: false, headers: raw.codecHeaders) }
+    }
     /// The key's bytes; nil for null.
     public var rawKey: KafkaBytes? { raw.rawKey }
     /// The value's bytes; nil for a tombstone.

@@ -8,12 +8,14 @@ extension Fetcher {
     ///
     /// - Parameter needsAdvance: set if taking it allows new requests.
     mutating func take(needsAdvance: inout Bool) throws(ConsumerFailure) -> RawRecord? {
+        if unready != nil { unready = nil }
         var tried = 0
         // One more than there are: the first reader may have another fetch queued.
         while tried <= readers.count, !readers.isEmpty {
             if readers[turn].isReadable {
                 let hadBuffer = readers[turn].hasBuffer
                 if let record = takeFromCurrent(needsAdvance: &needsAdvance) { return record }
+                if unready != nil { return nil }
                 if case .failed(let failure) = readers[turn].state, !readers[turn].hasBuffer {
                     throw failure
                 }
@@ -29,6 +31,10 @@ extension Fetcher {
     /// nil at the end of a fetch.
     private mutating func takeFromCurrent(needsAdvance: inout Bool) -> RawRecord? {
         let before = readers[turn].bufferedBytes
+        if let isReady, let next = readers[turn].peek(), !isReady(next) {
+            unready = next
+            return nil
+        }
         if let record = readers[turn].take(ask: asks, marks: settings.commitMode == .marked) {
             return record
         }
@@ -81,15 +87,26 @@ extension Fetcher {
 }
 
 extension PartitionReader {
-    /// The next record of the fetch that is being read; nil at its end.
-    fileprivate mutating func take(ask: Int, marks: Bool) -> RawRecord? {
+    /// The next record of the fetch that is being read. Damage drops the buffer.
+    private mutating func next() -> RawRecord? {
         if open == nil { open = queued.popFirst() }
-        let record: RawRecord?
-        do { record = try open?.next() } catch {
+        do { return try open?.next() } catch {
             dropBuffer(serial: version)
             state = .failed(.damaged(error))
             return nil
         }
+    }
+
+    /// The record that `take` would return.
+    fileprivate mutating func peek() -> RawRecord? {
+        guard let record = next() else { return nil }
+        open?.putBack = record
+        return record.place.offset < end ?? Offset(.max) ? record : nil
+    }
+
+    /// The next record of the fetch that is being read; nil at its end.
+    fileprivate mutating func take(ask: Int, marks: Bool) -> RawRecord? {
+        let record = next()
         let end = end ?? Offset(.max)
         if let record, record.place.offset < end {
             if marks ? unmarkedEnd == nil : heldBy != ask { done = position }

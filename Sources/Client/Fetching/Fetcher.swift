@@ -43,6 +43,10 @@ struct Fetcher: Sendable {
     /// Where reading stops. Kept through rebalances, so that the end does not move.
     var ends: [TopicPartition: Offset] = [:]
     var history = TopicHistory()
+    /// Whether the codecs can decode a record now; nil if they always can.
+    var isReady: (@Sendable (RawRecord) -> Bool)?
+    /// The record at which the last `take` stopped, because it is not ready. It is still buffered.
+    var unready: RawRecord?
     /// A group's committed offsets say where to go on.
     var isOfGroup = false
     var needsMetadata = false

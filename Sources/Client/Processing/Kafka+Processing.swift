@@ -78,8 +78,11 @@ extension Kafka {
     ) async throws {
         let plan = try RetryPlan(topic.name, group: group, steps: retry, deadLetters: deadLetters)
         let codecs = Codecs(topic.key, topic.value)
-        try await Processor(self, plan, concurrency: concurrency, order: order) { raw in
+        let processor = try Processor(self, plan, concurrency: concurrency, order: order) { raw in
             try await handler(ConsumerRecord(raw: raw, codecs: codecs))
-        }.run(settings ?? self.settings.consumer)
+        }
+        try await processor.run(
+            settings ?? self.settings.consumer,
+            preparing: (topic.key.preparation, topic.value.preparation))
     }
 }

@@ -56,7 +56,13 @@ final class Processor: Sendable {
         }
     }
 
-    func run(_ given: ConsumerSettings) async throws {
+    /// - Parameter steps: those of the handler's codecs. The consumer runs them.
+    func run(
+        _ given: ConsumerSettings,
+        preparing steps: (key: CodecPreparation?, value: CodecPreparation?)
+    ) async throws {
+        var (key, value) = (RecordCodec<KafkaBytes?>.bytes, RecordCodec<KafkaBytes?>.bytes)
+        (key.preparation, value.preparation) = steps
         try await copies.createTopics()
         state.withLock { $0.outageLimit = given.outageLimit }
         var settings = given
@@ -67,9 +73,8 @@ final class Processor: Sendable {
             lost: { await self.giveUp($0.partitions.map(\.base), cancelling: true) })
         defer { state.withLock { $0.consumer = nil } }
         try await kafka.consume(
-            .topics(plan.stages.map(\.topic)), key: RecordCodec<KafkaBytes?>.bytes,
-            value: RecordCodec<KafkaBytes?>.bytes, group: plan.group, settings: settings,
-            hooks: hooks
+            .topics(plan.stages.map(\.topic)), key: key, value: value, group: plan.group,
+            settings: settings, hooks: hooks
         ) { records in
             let end = await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { for try await batch in records.batches { self.add(batch) } }

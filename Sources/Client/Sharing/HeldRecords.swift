@@ -30,7 +30,7 @@ extension Loan.Key {
 /// A leader's lock on records, as the member estimates it.
 struct AcquisitionLock: Sendable {
     let broker: BrokerID
-    let since: MonotonicTime
+    var since: MonotonicTime
     var expires: MonotonicTime
 }
 
@@ -158,6 +158,14 @@ struct HeldRecords: Sendable {
             else { return nil }
             return (key, lock)
         }.sorted { $0.key < $1.key }
+    }
+
+    /// Starts `maxPollInterval` again for a record whose handler has not begun, and for those that
+    /// wait. Otherwise an outage of a schema registry would use up their deliveries.
+    mutating func extendLocks(whilePreparing loan: Loan, now: MonotonicTime) {
+        for (key, entry) in entries where !entry.isRunning || key == loan.key {
+            entries[key]?.lock?.since = now
+        }
     }
 
     mutating func renew(_ key: Loan.Key, at broker: BrokerID, until time: MonotonicTime) {

@@ -20,6 +20,7 @@ extension Kafka {
     /// A record is accepted when its handler returns. If the handler throws, the record is released
     /// and delivered again, up to the group's `share.delivery.count.limit`. `UnprocessableRecord` and
     /// a failure to decode reject it for good. Its lock is renewed for up to `maxPollInterval`.
+    /// While a codec waits for a schema registry, the record is kept and its lock is renewed.
     ///
     /// When the task is cancelled, records that were not begun are released. Running handlers have
     /// `closeTimeout` to finish before they are cancelled too, which releases their records even if
@@ -40,19 +41,27 @@ extension Kafka {
         let consumer = try join(shareGroup, [topic.name], concurrency: concurrency, settings) {
             [events = cluster.events] in events.post($0)
         }
-        try await work(consumer) { try await handler(ConsumerRecord(raw: $0, codecs: codecs)) }
+        let preparation = RecordPreparation(topic.key, topic.value).map {
+            PreparationAttempts($0, consumer.settings, cluster)
+        }
+        try await work(consumer, preparation) {
+            try await handler(ConsumerRecord(raw: $0, codecs: codecs))
+        }
     }
 
     /// Handlers run in unstructured tasks, because they outlast the cancellation of the call.
     private func work(
-        _ consumer: ShareConsumer, _ handler: @escaping @Sendable (RawRecord) async throws -> Void
+        _ consumer: ShareConsumer, _ preparation: PreparationAttempts?,
+        _ handler: @escaping @Sendable (RawRecord) async throws -> Void
     ) async throws {
         let handlers = TaskSet(on: cluster.executor)
         do {
             while true {
                 for loan in try await consumer.start() {
                     handlers.start { [self] in
-                        consumer.finish([loan], as: await run(handler, loan.record))
+                        let isReady = await consumer.prepare(loan, with: preparation)
+                        let type = isReady ? await run(handler, loan.record) : .release
+                        consumer.finish([loan], as: type)
                     }
                 }
             }
@@ -98,7 +107,10 @@ extension Kafka {
     package nonisolated(nonsending) func takeBatches(
         of topics: [String], shareGroup: String, limit: Int,
         report: @escaping @Sendable (KafkaEvent) -> Void,
-        _ body: (ConsumerBatch<KafkaBytes?, KafkaBytes?>) -> (isFinished: Bool, goesOn: Bool)
+        _ body:
+            nonisolated(nonsending) (ConsumerBatch<KafkaBytes?, KafkaBytes?>) async throws -> (
+                isFinished: Bool, goesOn: Bool
+            )
     ) async throws {
         let consumer = try join(shareGroup, topics, concurrency: 100, limit: limit, nil, report)
         let codecs = Codecs(RecordCodec<KafkaBytes?>.bytes, RecordCodec<KafkaBytes?>.bytes)
@@ -107,7 +119,8 @@ extension Kafka {
             while left > 0 {
                 let loans = try await consumer.start(
                     by: cluster.clock.monotonic().adding(milliseconds: 250))
-                let result = body(ConsumerBatch(records: loans.map(\.record), codecs: codecs))
+                let result = try await body(
+                    ConsumerBatch(records: loans.map(\.record), codecs: codecs))
                 left = result.goesOn ? left - loans.count : 0
                 // First, so that the acknowledgements do not fetch more.
                 if left == 0 { consumer.stop() }

@@ -10,8 +10,11 @@ final class ShareConsumer: Sendable {
         var news: Promise<Void>?
         /// The earliest timer that is set.
         var timer = MonotonicTime.never
+        /// The codecs' asynchronous step has failed for longer than `outageTimeout`.
+        var preparationFailure: (any Error)?
     }
 
+    let settings: ConsumerSettings
     private let cluster: Cluster
     private let group: String
     private let state: Mutex<State>
@@ -26,6 +29,7 @@ final class ShareConsumer: Sendable {
         report: @escaping @Sendable (KafkaEvent) -> Void
     ) {
         (self.cluster, self.report, group) = (cluster, report, machine.group.id)
+        settings = machine.settings
         state = Mutex(State(machine: machine))
         requests = ConsumerRequests(cluster)
         tasks = TaskSet(on: cluster.executor)
@@ -42,12 +46,13 @@ final class ShareConsumer: Sendable {
             let (loans, failure) = step { state, now in
                 let loans = state.machine.start(now: now)
                 state.news = loans.isEmpty ? news : nil
-                return (loans, state.machine.failure)
+                let failure: (any Error)? = state.machine.failure.map { KafkaError(.other($0)) }
+                return (loans, failure ?? state.preparationFailure)
             }
             var count = loans.count
             requests.meters.countRecords(&count)
             if !loans.isEmpty { return loans }
-            if let failure { throw KafkaError(.other(failure)) }
+            if let failure { throw failure }
             do {
                 let end = deadline ?? .never
                 if try await cluster.timers.wait(for: news, until: end) == nil { return [] }
@@ -55,6 +60,26 @@ final class ShareConsumer: Sendable {
                 throw KafkaError.wrapping(error)
             }
         }
+    }
+
+    /// Waits until the codecs can decode a record. Returns false if the member stops first.
+    func prepare(_ loan: Loan, with preparation: PreparationAttempts?) async -> Bool {
+        while let preparation, !preparation.isReady(loan.record) {
+            do { try await preparation.attempt(loan.record) } catch {
+                let news = step { state, _ in
+                    state.preparationFailure = KafkaError.wrapping(error)
+                    state.machine.stop()
+                    return state.news.take()
+                }
+                news?.succeed()
+            }
+            let isRunning = step { state, now in
+                state.machine.held.extendLocks(whilePreparing: loan, now: now)
+                return state.machine.phase == .running
+            }
+            if !isRunning { return false }
+        }
+        return true
     }
 
     func finish(_ loans: [Loan], as type: AcknowledgeType) {

@@ -14,6 +14,13 @@ extension RecordCodec {
         try reporting(.decodingFailed) { try read(bytes?.bytes) }
     }
 
+    /// Like `decode`, for a record's key or value.
+    func decode(_ bytes: KafkaBytes?, isKey: Bool, headers: @autoclosure () -> [CodecInput.Header])
+        throws -> Value
+    {
+        try reporting(.decodingFailed) { try read(bytes?.bytes, isKey: isKey, headers: headers()) }
+    }
+
     /// Like `encode`, without a copy: the bytes are valid during `borrow` only.
     func lend(_ value: Value, _ borrow: Borrower) throws {
         try reporting(.encodingFailed) { try unsafe write(value, borrow) }
@@ -26,7 +33,8 @@ extension RecordCodec {
         do {
             return try body()
         } catch let error as CodecError {
-            throw KafkaError(kind, error.description, cause: error.cause)
+            throw KafkaError(
+                error.isEarly ? .unreachable : kind, error.description, cause: error.cause)
         }
     }
 }

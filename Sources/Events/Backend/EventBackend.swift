@@ -25,6 +25,9 @@ package protocol EventBackend: Sendable {
     /// The same, for all records or none.
     func commit(_ output: EventOutput, instance: String?) async throws
 
+    /// Tells the program that a reader keeps retrying. A store has nobody to tell.
+    func reportStall(_ message: String)
+
     nonisolated(nonsending) func read(
         _ request: ReadRequest,
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
@@ -35,6 +38,10 @@ package protocol EventBackend: Sendable {
         on topics: [String], as name: String, instance: String?,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws
+}
+
+extension EventBackend {
+    package func reportStall(_ message: String) {}
 }
 
 /// What a `RecordFeed` reads.

@@ -12,6 +12,20 @@ extension EventLog {
     ///   a cluster are waited out once the job has started. Whatever the error, a later call goes on
     ///   without losing or repeating anything.
     public func run(_ job: StreamJob, until stop: StopPoint = .cancelled) async throws {
+        while true {
+            do { return try await runOnce(job, until: stop) } catch let error as EventLogError {
+                // The state has a value that the codec is not prepared for, such as one of an older
+                // schema. Handlers cannot wait, so the job starts again from its last commit.
+                guard let remedy = error.codecRemedy else { throw error }
+                try await backend.persist {
+                    try await remedy()
+                    return true
+                }
+            }
+        }
+    }
+
+    private func runOnce(_ job: StreamJob, until stop: StopPoint) async throws {
         let (name, topics) = (try Self.checked(job.name), job.inputs.map(\.topic))
         if let mistake = job.mistake ?? (topics.isEmpty ? "it has no input" : nil) {
             throw EventLogError(.invalidArgument, "the job \(name) cannot run: \(mistake)")
@@ -38,7 +52,9 @@ extension EventLog {
             job.stateNames.isEmpty
             ? nil : try await StateLogs(job: name, partitions: partitions, in: self)
         do {
-            try await backend.work(on: topics, as: name, instance: instance) { feed in
+            try await backend.work(
+                on: topics, as: name, instance: instance, preparing: job.preparations
+            ) { feed in
                 let runner = JobRunner(job, inputs: facts, logs)
                 var loop = WorkLoop(feed, runner, until: stop)
                 try await loop.run { try await runner.round(&$0) }

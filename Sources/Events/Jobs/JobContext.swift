@@ -83,7 +83,8 @@ public final class JobContext {
     /// nil if `decode` has thrown, and the record has gone to the dead letters.
     func orDeadLetter<Success>(_ decode: () throws -> Success) throws -> Success? {
         do { return try decode() } catch {
-            guard let deadLetters = job.deadLetters else { throw error }
+            guard let deadLetters = job.deadLetters, (error as? EventLogError)?.codecRemedy == nil
+            else { throw error }
             guard isFirstCopy(for: deadLetters) else { return nil }
             output.append(
                 NewRecord(deadLetter: record, of: topic, group: job.name, error: error),

@@ -28,12 +28,12 @@ extension StreamJob {
                 name: name, rules: Bytes(numbers: rules.within, -1, rules.grace), lateTopic: late
             ) { key, _, context in try rules.expire(key, context)
             })
-        read(left.name) { record, context in
+        read(left) { record, context in
             try rules.handle(record, side: 0, left.codecs, context) { key, value, other in
                 try matched(key, value, try right.codecs.value(stored: other), context)
             }
         }
-        read(right.name) { record, context in
+        read(right) { record, context in
             try rules.handle(record, side: 1, right.codecs, context) { key, value, other in
                 try matched(key, try left.codecs.value(stored: other), value, context)
             }
@@ -80,7 +80,7 @@ private struct JoinRules: Sendable {
         let stateKey = keys(.joinRecord, 2 * own.upperBound + side, rawKey)
         var writer = ByteWriter(capacity: 12 + (record.value?.count ?? 0))
         writer.write(time)
-        writer.write(bytes: record.value?.bytes, compact: false)
+        writer.write(bytes: codecs.storableValue(of: record), compact: false)
         try state.set(stateKey, to: writer.finish())
         try setNumbers(own.lowerBound..<own.upperBound + 1, of: rawKey, side: side, in: state)
         try timers.add(stateKey, at: time + within + grace + 1)

@@ -46,6 +46,7 @@ public struct StreamJob: Sendable {
     public var deadLetters: String?
 
     private(set) var inputs: [Input] = []
+    private(set) var preparations: [(topic: String, step: RecordPreparation)] = []
     private(set) var stateNames: [String] = []
     private(set) var clocked: [Clocked] = []
     /// The first mistake in its description, which `run` throws.
@@ -61,7 +62,7 @@ public struct StreamJob: Sendable {
         _ handler: @escaping @Sendable (Key, Value, JobContext) throws -> Void
     ) {
         let codecs = topic.codecs
-        read(topic.name) { record, context in
+        read(topic) { record, context in
             guard let (key, value) = try context.decode(record, with: codecs) else { return }
             try handler(key, value, context)
         }
@@ -83,18 +84,23 @@ public struct StreamJob: Sendable {
     public mutating func table<Key, Value>(_ topic: EventTopic<Key, Value>) -> JobState<Key, Value>
     {
         let (keys, codecs) = (declare(topic.name), topic.codecs)
-        read(topic.name, isTable: true) { record, context in
+        read(topic, isTable: true) { record, context in
             let key = try context.orDeadLetter {
                 if record.value != nil { _ = try codecs.value(of: record) }
                 return try codecs.requiredKey(of: record)
             }
             guard let key else { return }
-            try context.state().set(keys(.value, nil, key), to: record.value?.bytes.detached)
+            let value = codecs.storableValue(of: record)
+            try context.state().set(keys(.value, nil, key), to: value?.detached)
         }
         return JobState(keys: keys, codecs: codecs)
     }
 
-    mutating func read(_ topic: String, isTable: Bool = false, _ handler: @escaping Handler) {
+    mutating func read<Key, Value>(
+        _ source: EventTopic<Key, Value>, isTable: Bool = false, _ handler: @escaping Handler
+    ) {
+        let topic = source.name
+        if let step = source.codecs.preparation { preparations.append((topic, step)) }
         let index = inputs.firstIndex { $0.topic == topic } ?? inputs.count
         if index == inputs.count { inputs.append(Input(topic: topic)) }
         inputs[index].handlers.append(handler)

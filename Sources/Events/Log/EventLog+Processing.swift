@@ -33,7 +33,8 @@ extension EventLog {
             backend: backend, topic: topic.name, name: name, retries: retries, pause: pause,
             deadLetters: deadLetters
         ) { try await handler(Event(raw: $0, codecs: topic.codecs)) }
-        try await backend.read(ReadRequest(topic: topic.name, start: start, stop: stop)) { feed in
+        let request = ReadRequest(topic: topic.name, start: start, stop: stop)
+        try await backend.read(request, for: topic.codecs) { feed in
             // Few at a time, because a member that takes too long to ask again loses its partitions.
             while let records = try await feed.next(limit: 16 * concurrency) {
                 let finished = Finished(of: records)

@@ -37,7 +37,8 @@ extension EventLog {
         _ body: nonisolated(nonsending) (EventReader<Key, Value>) async throws -> Success
     ) async throws -> Success {
         var result: Success?
-        try await backend.read(ReadRequest(topic: topic.name, start: start, stop: stop)) { feed in
+        let request = ReadRequest(topic: topic.name, start: start, stop: stop)
+        try await backend.read(request, for: topic.codecs) { feed in
             let progress = ReadProgress(feed)
             defer { progress.end() }
             result = try await body(EventReader(progress: progress, codecs: topic.codecs))

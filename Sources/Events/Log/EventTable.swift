@@ -83,7 +83,7 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         var positions = start
         let known = (0...).prefix { positions[$0] != nil }.compactMap { positions[$0] }
         let request = ReadRequest(topic: topic.name, start: .offsets(known), stop: stop)
-        try await backend.read(request) { feed in
+        try await backend.read(request, for: topic.codecs) { feed in
             var isAtEnd = false
             while !isAtEnd {
                 let records = try await feed.next(limit: nil)
@@ -112,7 +112,8 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         // A copy, because bytes that a codec keeps would hold the memory of all records beside them.
         let own = LogRecord(
             partition: record.partition, offset: record.offset, timestamp: record.timestamp,
-            key: record.key, value: record.value)
+            key: record.key, value: record.value,
+            headers: topic.codecs.preparation == nil ? [] : record.headers)
         let value: Value? = own.value == nil ? .none : .some(try topic.codecs.value(of: own))
         return (own, try topic.codecs.key(of: own), value)
     }

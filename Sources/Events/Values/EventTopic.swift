@@ -1,4 +1,5 @@
 // Whoever imports this module sees the store, its bytes and headers, and the codecs too.
+internal import ApusPrimitives
 @_exported public import LogCore
 
 /// A topic's name, with the types and codecs of its keys and values. It fits any `EventLog`.
@@ -66,23 +67,36 @@ public struct StopPoint: Sendable, Hashable {
         }
     }
 
+    var preparation: RecordPreparation? { RecordPreparation(key, value) }
+
     func key(of record: LogRecord) throws -> Key {
-        do { return try key.value(of: record.key) } catch {
+        do {
+            return try key.read(record.key?.bytes, isKey: true, headers: record.codecHeaders)
+        } catch {
             throw undecodable("key", of: record, error)
         }
     }
 
     func value(of record: LogRecord) throws -> Value {
-        do { return try value.value(of: record.value) } catch {
+        do {
+            return try value.read(record.value?.bytes, isKey: false, headers: record.codecHeaders)
+        } catch {
             throw undecodable("value", of: record, error)
         }
+    }
+
+    /// The record's value as a job stores it, without the headers.
+    func storableValue(of record: LogRecord) -> Bytes? {
+        guard let preparation = value.preparation else { return record.value?.bytes }
+        return preparation.selfContained(
+            CodecInput(record.value?.bytes, headers: record.codecHeaders))
     }
 
     /// Decodes a value that a job has stored.
     func value(stored bytes: RecordBytes?) throws -> Value {
         do { return try value.value(of: bytes) } catch {
             throw EventLogError(
-                .decodingFailed, "a value in the state \(topic): \(error)", cause: error)
+                .of(decoding: error), "a value in the state \(topic): \(error)", cause: error)
         }
     }
 
@@ -90,8 +104,28 @@ public struct StopPoint: Sendable, Hashable {
         -> EventLogError
     {
         EventLogError(
-            .decodingFailed,
+            .of(decoding: error),
             "the \(part) at offset \(record.offset) of \(topic)-\(record.partition): \(error)",
             cause: error)
+    }
+}
+
+extension EventLogError.Kind {
+    /// Bytes for which the codec was not prepared may be fine, so they must not become dead letters.
+    fileprivate static func of(decoding error: any Error) -> Self {
+        (error as? CodecError)?.isEarly == true ? .unavailable : .decodingFailed
+    }
+}
+
+extension EventLogError {
+    /// Prepares the codec that has thrown this error because it was not prepared.
+    var codecRemedy: (@Sendable () async throws -> Void)? { (cause as? CodecError)?.remedy }
+}
+
+extension LogRecord {
+    var parts: RecordPreparation.Parts { (key?.bytes, value?.bytes, codecHeaders) }
+
+    fileprivate var codecHeaders: [CodecInput.Header] {
+        headers.map { (Bytes($0.name), $0.value?.bytes) }
     }
 }

@@ -20,8 +20,11 @@ extension EventLog {
             Void
     ) async throws {
         _ = try await backend.describe(topic.name)
-        try await backend.work(on: [topic.name], as: try Self.checked(name), instance: instance) {
-            feed in
+        let preparations = topic.codecs.preparation.map { [(topic: topic.name, step: $0)] } ?? []
+        try await backend.work(
+            on: [topic.name], as: try Self.checked(name), instance: instance,
+            preparing: preparations
+        ) { feed in
             var loop = WorkLoop(feed, Stateless(), until: stop)
             try await loop.run { inbox in
                 var (records, output) = ([LogRecord](), EventOutput())

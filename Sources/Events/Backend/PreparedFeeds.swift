@@ -1,0 +1,106 @@
+internal import ApusCodecs
+internal import ApusPrimitives
+internal import LogCore
+
+// Feeds that deliver a record only when the asynchronous step of its codecs is done. While that step
+// fails, for example because a schema registry is down, they wait.
+
+extension EventBackend {
+    /// Like `read`, for records that are decoded with `codecs`.
+    nonisolated(nonsending) func read<Key, Value>(
+        _ request: ReadRequest, for codecs: Codecs<Key, Value>,
+        _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
+    ) async throws {
+        guard let preparation = codecs.preparation else { return try await read(request, body) }
+        try await read(request) { feed in
+            try await body(PreparedFeed(feed: feed, preparation: preparation, backend: self))
+        }
+    }
+
+    /// Like `work`, with the preparations of each topic's codecs.
+    nonisolated(nonsending) func work(
+        on topics: [String], as name: String, instance: String?,
+        preparing preparations: [(topic: String, step: RecordPreparation)],
+        _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
+    ) async throws {
+        try await work(on: topics, as: name, instance: instance) { feed in
+            if preparations.isEmpty { return try await body(feed) }
+            try await body(PreparedWorkFeed(feed: feed, preparations: preparations, backend: self))
+        }
+    }
+
+    /// Makes attempts until one returns true. Only cancellation ends that.
+    nonisolated(nonsending) func persist(
+        _ attempt: nonisolated(nonsending) () async throws -> Bool
+    ) async throws {
+        var backoff = Backoff(100...1000)
+        var nextReport = ContinuousClock.now + .seconds(5)
+        while true {
+            do { if try await attempt() { return } } catch {
+                try Task.checkCancellation()
+                if .now >= nextReport {
+                    nextReport = .now + .seconds(30)
+                    reportStall("delivery is held up, and keeps trying: \(error)")
+                }
+            }
+            try await Task.sleep(for: .milliseconds(backoff.next()))
+        }
+    }
+
+    fileprivate nonisolated(nonsending) func prepare(
+        _ records: [LogRecord], with preparation: RecordPreparation
+    ) async throws {
+        for record in records where !preparation.isReady(record.parts) {
+            try await persist {
+                try await preparation.run(record.parts)
+                return preparation.isReady(record.parts)
+            }
+        }
+    }
+}
+
+private struct PreparedFeed: RecordFeed {
+    let feed: any RecordFeed
+    let preparation: RecordPreparation
+    let backend: any EventBackend
+    /// Kept if the wait is cancelled, because asking the feed again would mark them as done.
+    let waiting = Watched<[LogRecord]?>(nil)
+
+    nonisolated(nonsending) func next(limit: Int?) async throws -> [LogRecord]? {
+        if waiting.value == nil {
+            let records = try await feed.next(limit: limit)
+            waiting.update { $0 = records }
+        }
+        try await backend.prepare(waiting.value ?? [], with: preparation)
+        return waiting.update { $0.take() }
+    }
+
+    var positions: [Int: Int64] { feed.positions }
+    func markDone(_ offsets: [Int: Int64]) { feed.markDone(offsets) }
+    func commit() async throws { try await feed.commit() }
+}
+
+private struct PreparedWorkFeed: WorkFeed {
+    let feed: any WorkFeed
+    let preparations: [(topic: String, step: RecordPreparation)]
+    let backend: any EventBackend
+
+    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
+        let arrival = try await feed.next(waits: waits)
+        for (place, records) in arrival.records {
+            for (topic, step) in preparations where topic == place.topic {
+                try await backend.prepare(records, with: step)
+            }
+        }
+        return arrival
+    }
+
+    func pause(only places: Set<Place>) { feed.pause(only: places) }
+    func ends(of places: [Place]) async throws -> [Place: Int64] { try await feed.ends(of: places) }
+    func hold(epoch: Int) -> Bool { feed.hold(epoch: epoch) }
+    func release() { feed.release() }
+
+    func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
+        try await feed.commit(output, positions: positions)
+    }
+}
