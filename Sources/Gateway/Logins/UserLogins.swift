@@ -1,0 +1,121 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSecurity
+internal import Synchronization
+
+/// Has credentials checked by a broker, and keeps a client for each that was accepted. Callable from any thread.
+///
+/// `LoginTable` decides. Requests that bring the same credential at the same time share one login.
+final class UserLogins: Sendable {
+    private struct State {
+        var table: LoginTable<UserClient>
+        var underWay: [Credential.Key: Promise<UserClient>] = [:]
+    }
+
+    private let own: Kafka
+    private let world: World
+    private let peerLog: RateLimitedLog
+    private let mechanism: String
+    private let subjectClaim: String
+    private let salt: Secret
+    private let state: Mutex<State>
+    private let tasks = TaskSet(on: nil)
+    private let failures = Atomic<Int64>(0)
+
+    init(_ settings: GatewaySettings, beside own: Kafka, world: World) {
+        self.own = own
+        self.world = world
+        peerLog = RateLimitedLog(world.log)
+        let ownMechanism = own.mechanism.flatMap { $0 == "OAUTHBEARER" ? nil : $0 }
+        mechanism = settings.saslMechanism ?? ownMechanism ?? ScramMechanism.sha512.name
+        subjectClaim = settings.kafkaProperties["sasl.oauthbearer.sub.claim.name"] ?? "sub"
+        salt = Secret(UUID128.random(world.random).description)
+        state = Mutex(State(table: LoginTable(limit: settings.maximumClients)))
+    }
+
+    var clientCount: Int { state.withLock { $0.table.count } }
+    var failureCount: Int64 { failures.load(ordering: .relaxed) }
+
+    func key(of field: String) -> Credential.Key { Credential.Key(field, salt: salt) }
+
+    func credential(in field: String) throws(RegistryError) -> Credential {
+        try Credential(field, key: key(of: field), mechanism: mechanism, subjectClaim: subjectClaim)
+    }
+
+    func anonymousClient() throws -> UserClient {
+        try UserClient(nil, beside: own, closings: tasks)
+    }
+
+    /// Nil unless the credential was accepted less than a minute ago.
+    func knownClient(_ key: Credential.Key) -> UserClient? {
+        let now = world.clock.monotonic()
+        return state.withLock { $0.table.client(for: key, at: now) }
+    }
+
+    /// Logs in, if that is due.
+    func client(for credential: Credential, from address: String) async throws -> UserClient {
+        if let client = knownClient(credential.key) { return client }
+        let now = world.clock.monotonic()
+        let (login, isCounted): (Promise<UserClient>, Bool?) = try state.withLock { state in
+            if let login = state.underWay[credential.key] { return (login, nil) }
+            let isCounted = try state.table.begin(credential.key, from: address, at: now)
+            let login = Promise<UserClient>()
+            state.underWay[credential.key] = login
+            return (login, isCounted)
+        }
+        if let isCounted {
+            // In a task of its own, because the first caller may leave while others wait.
+            let task = tasks.start { [self] in
+                do {
+                    let client = try await logIn(credential, from: address, isCounted: isCounted)
+                    login.finish(.success(client))
+                } catch {
+                    login.finish(.failure(error))
+                }
+            }
+            if task == nil { login.finish(.failure(RegistryError.stopping)) }
+        }
+        return try await login.value
+    }
+
+    private func logIn(
+        _ credential: Credential, from address: String, isCounted: Bool
+    ) async throws -> UserClient {
+        defer { state.withLock { $0.underWay[credential.key] = nil } }
+        let client = try UserClient(credential, beside: own, closings: tasks)
+        let outcome = await check(credential, from: address)
+        let lifetime = credential.expiry.map { $0.rawValue - world.clock.wall().rawValue }
+        let now = world.clock.monotonic()
+        return try state.withLock {
+            try $0.table.finish(
+                credential.key, outcome, countedFor: isCounted ? address : nil, lifetime: lifetime,
+                client: client, at: now)
+        }
+    }
+
+    /// Uses a new connection, because a broker keeps the connections of a user who has been deleted.
+    private func check(_ credential: Credential, from address: String) async
+        -> LoginTable<UserClient>.Outcome
+    {
+        do {
+            let probe = try own.client(
+                as: credential.login, settings: own.settings,
+                timeout: own.settings.requestTimeout / 6)
+            _ = try await probe.run { try await $0.cluster.describe(topics: []) }
+            return .accepted
+        } catch {
+            peerLog.write(
+                .warn, at: world.clock.monotonic(), "a login from \(address) failed: \(error)")
+            guard case .loginFailed? = error as? ClientError else { return .unknown }
+            failures.add(1, ordering: .relaxed)
+            return .refused
+        }
+    }
+
+    /// Closes the clients. Call it after the last request has ended.
+    func close() async {
+        state.withLock { $0.table = LoginTable(limit: 0) }
+        await tasks.close()
+    }
+}

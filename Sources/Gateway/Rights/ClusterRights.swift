@@ -1,0 +1,122 @@
+internal import ApusAccessControl
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
+internal import Synchronization
+
+/// The cluster's ACLs, as they were a few seconds ago. Callable from any thread.
+///
+/// States: *unknown*, until they have been read once; *no authorizer*; *rules*. A failed reading changes
+/// nothing, so the last rules hold while the cluster is down.
+final class ClusterRights: Sendable {
+    private enum State {
+        case unknown
+        case noAuthorizer
+        case rules(AccessRules)
+    }
+
+    private static let intervalMilliseconds: Int64 = 3000
+
+    private let cluster: Cluster
+    private let policy: AccessPolicy
+    private let log: any LogSink
+    private let state = Mutex(State.unknown)
+    private let firstAttempt = Promise<Void>()
+
+    init(_ cluster: Cluster, policy: AccessPolicy, log: any LogSink) {
+        self.cluster = cluster
+        self.policy = policy
+        self.log = log
+    }
+
+    /// Reads the ACLs again and again, until its task is cancelled.
+    func follow() async {
+        var hasFailed = false
+        while !Task.isCancelled {
+            do {
+                let found = try await read()
+                state.withLock { $0 = found }
+                if exchange(&hasFailed, with: false) { log(.info, "the ACLs can be read again") }
+            } catch {
+                if !Task.isCancelled, !exchange(&hasFailed, with: true) {
+                    log(
+                        .warn,
+                        "cannot read the ACLs, for which the gateway needs Describe on the cluster: "
+                            + "\(error)")
+                }
+            }
+            firstAttempt.succeed()
+            await cluster.pause(milliseconds: Self.intervalMilliseconds)
+        }
+    }
+
+    private func read() async throws -> State {
+        let all: [ACL]
+        do {
+            all = try await Admin(cluster).acls(matching: ACL())
+        } catch ClientError.refused(let refusal)
+            where refusal.code == ErrorCode.securityDisabled.rawValue
+        {
+            return .noAuthorizer
+        }
+        var rules = AccessRules()
+        for (number, rule) in all.compactMap(AccessRule.init).enumerated() {
+            rules.add(rule, id: UUID128(high: 0, low: UInt64(number)))
+        }
+        return .rules(rules)
+    }
+
+    func waitForFirstAttempt() async { try? await firstAttempt.value }
+
+    /// Nil if the cluster has no authorizer, so that everything is allowed.
+    func rights(of principal: Principal, from address: String) throws(RegistryError) -> UserRights?
+    {
+        switch state.withLock({ $0 }) {
+        case .noAuthorizer: return nil
+        case .rules(let rules):
+            let host = ClientHost(address, for: rules)
+            return UserRights(principal: principal, host: host, policy: policy, rules: rules)
+        case .unknown:
+            throw RegistryError(50301, "The gateway cannot read the ACLs. Its log says why.")
+        }
+    }
+}
+
+/// What one user may do with subjects. `T-key` and `T-value` follow the topic T, and any other subject follows a
+/// topic of its own name.
+struct UserRights: SubjectRights {
+    let principal: Principal
+    let host: ClientHost
+    let policy: AccessPolicy
+    let rules: AccessRules
+
+    func allows(_ action: SubjectAction, on subject: String) -> Bool {
+        let operation: AccessOperation =
+            switch action {
+            case .read: .describe
+            case .register: .write
+            case .delete: .delete
+            case .configure: .alterConfigs
+            }
+        let name = subject.utf8
+        let suffix = ["-key".utf8, "-value".utf8].first { name.suffix($0.count).elementsEqual($0) }
+        let topic = String(decoding: name.dropLast(suffix?.count ?? 0), as: UTF8.self)
+        return policy.allows(operation, of: principal, from: host, .topic(topic), by: rules)
+    }
+
+    var allowsCluster: Bool {
+        policy.allows(.alter, of: principal, from: host, .cluster, by: rules)
+    }
+}
+
+extension AccessRule {
+    /// Nil for a rule that this release does not know. A broker of this release does not act on it either.
+    fileprivate init?(_ acl: ACL) {
+        var record = AccessControlEntryRecord()
+        (record.resourceType, record.resourceName) = (acl.resource.rawValue, acl.name ?? "")
+        (record.patternType, record.principal) = (acl.pattern.rawValue, acl.principal ?? "")
+        (record.host, record.operation) = (acl.host ?? "", acl.operation.rawValue)
+        record.permissionType = acl.permission.rawValue
+        self.init(record)
+    }
+}

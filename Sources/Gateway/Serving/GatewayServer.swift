@@ -1,0 +1,150 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// The gateway's listeners, with their TLS, logins and limits. Callable from any thread.
+///
+/// States: *serving*, from its creation; *stopped*.
+final class GatewayServer: Sendable {
+    struct Misconfigured: Error, CustomStringConvertible { let description: String }
+
+    /// How long requests that are under way may take at a stop.
+    private static let stopMilliseconds: Int64 = 10_000
+    /// How many of the longest bodies may be in memory at once.
+    private static let bodyCount = 16
+
+    let registryEndpoints: [Endpoint]
+    let recordsEndpoints: [Endpoint]
+    private let listeners: [any Listener]
+    private let serving: Serving
+    private let cluster: Cluster
+    private let watchers = TaskSet(on: nil)
+
+    /// Binds all listeners, and then accepts connections.
+    init(
+        settings: GatewaySettings, kafka: Kafka, registry: Registry?, routes: RegistryRoutes?,
+        status: StatusRoutes, network: any Network, world: World
+    ) throws {
+        let wanted: [(part: Arrival.Part, listener: GatewayListener)] =
+            settings.registry.map { (.registry, $0) } + settings.records.map { (.records, $0) }
+        let isEncrypted = wanted.contains { $0.listener.isEncrypted }
+        let tlsSettings = isEncrypted ? try Self.tlsSettings(settings, world.files) : nil
+        try Self.checkLogins(
+            settings, kafka, takesCertificates: tlsSettings?.takesCertificates == true)
+        let tls = try tlsSettings.map { try TLSContext($0) }
+        let serving = try Self.serving(settings, kafka, registry, routes, status, world)
+
+        var bound: [any Listener] = []
+        do {
+            for (part, listener) in wanted {
+                var options = ListenerOptions()
+                options.connection.framing = .none
+                // Longer than load balancers keep an unused connection, so that they close it first.
+                options.connection.idleMilliseconds = 120_000
+                options.connection.tls = listener.isEncrypted ? tls : nil
+                bound.append(
+                    try network.bind(to: listener.endpoint, name: part.rawValue, options: options))
+            }
+        } catch {
+            for listener in bound { listener.close() }
+            throw error
+        }
+        registryEndpoints = bound.prefix(settings.registry.count).map(\.endpoint)
+        recordsEndpoints = bound.suffix(settings.records.count).map(\.endpoint)
+        (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
+
+        if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
+        for (listener, part) in zip(bound, wanted.map(\.part)) {
+            let sources = SourceRules(settings, needsLogin: serving.admission.needsLogin(for: part))
+            let service = GatewayService(part: part, sources: sources, serving: serving)
+            listener.accept { HTTPConnection($0, service: service, clock: serving.clock) }
+        }
+    }
+
+    private static func serving(
+        _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
+        _ routes: RegistryRoutes?,
+        _ status: StatusRoutes, _ world: World
+    ) throws -> Serving {
+        let admission = try Admission(settings, beside: kafka, world: world)
+        let meters = ServingMeters()
+        let recordRoutes = RecordRoutes(
+            registry: registry, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
+            admission: admission, meters: meters, random: world.random)
+        let busy = RegistryError(50302, "Too many long requests are in memory. Try again.")
+        let full = RegistryError(
+            50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
+        return Serving(
+            admission: admission, status: status, registry: registry, registryRoutes: routes,
+            recordRoutes: recordRoutes, meters: meters, clock: world.clock,
+            bodyLimit: settings.maximumBodyBytes,
+            bodies: Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy),
+            streams: Allowance(settings.maximumStreams, exhausted: full))
+    }
+
+    private static func tlsSettings(
+        _ settings: GatewaySettings, _ files: any FileSystem
+    ) throws -> TLSSettings {
+        var tls = try TLSSettings(isServer: true, files: files) { settings.tls[$0] }
+        guard tls.identity != nil else {
+            throw Misconfigured(description: "an https listener needs ssl.keystore.location")
+        }
+        switch settings.tls["ssl.client.auth"]?.lowercased() ?? "none" {
+        case "none", "false": break
+        case "requested": tls.clientCertificate = .requested
+        case "required", "true": tls.clientCertificate = .required
+        default:
+            throw Misconfigured(description: "ssl.client.auth must be none, requested or required")
+        }
+        // The system's authorities give a certificate to anybody.
+        guard !tls.takesCertificates || tls.trusted != nil else {
+            throw Misconfigured(description: "ssl.client.auth needs ssl.truststore.location")
+        }
+        return tls
+    }
+
+    private static func checkLogins(
+        _ settings: GatewaySettings, _ kafka: Kafka, takesCertificates: Bool
+    ) throws {
+        if settings.authentication == .login, kafka.mechanism == nil, !takesCertificates {
+            throw Misconfigured(
+                description:
+                    "brokers check the logins, so bootstrap.servers must be a SASL listener: "
+                    + "set security.protocol to SASL_SSL or SASL_PLAINTEXT, with the gateway's own login"
+            )
+        }
+        guard settings.authentication == nil else { return }
+        // A gateway that logs in itself always asks the callers of the records' routes to log in.
+        let open = settings.registry + (kafka.mechanism == nil ? settings.records : [])
+        for endpoint in open.map(\.endpoint)
+        where endpoint.host != "localhost" && !NumericAddress.isLoopback(endpoint.host) {
+            throw Misconfigured(
+                description: "other machines can reach \(endpoint), and no login is needed there: "
+                    + "set authentication.method to BASIC, or to NONE to allow that")
+        }
+    }
+
+    var metrics: [GatewayMetric] {
+        serving.meters.metrics(logins: serving.admission.logins, streams: serving.streams.inUse)
+    }
+
+    /// Accepts no more connections, ends the streams, waits a moment for other requests, and closes the users'
+    /// clients. Call it before the gateway's own client is closed.
+    func stop() async {
+        for listener in listeners { listener.close() }
+        await serving.streamTasks.close()
+        let impatience = Task { [cluster, serving] in
+            await cluster.pause(milliseconds: Self.stopMilliseconds)
+            await serving.requestTasks.close()
+        }
+        await serving.requestTasks.wait()
+        impatience.cancel()
+        await impatience.value
+        await watchers.close()
+        await serving.admission.close()
+    }
+}
+
+extension TLSSettings {
+    fileprivate var takesCertificates: Bool { clientCertificate != .none }
+}
