@@ -1,7 +1,7 @@
 internal import ApusClient
 internal import ApusPrimitives
 
-/// `apus backup`: copies a running cluster into a directory.
+/// `apus backup`: copies a running cluster into a directory or a bucket.
 struct BackupCommand: ClusterCommand {
     static let help = """
         usage: apus backup DIRECTORY [OPTION]...
@@ -19,19 +19,22 @@ struct BackupCommand: ClusterCommand {
                                   and keeps a copy of the last backup
           --transaction-wait T    how long to wait for an open transaction; default 16m
 
+        \(BackupLocation.help)
+
           $ apus backup /mnt/backups/kafka
+          $ apus backup s3://backups/kafka
 
         """
 
     static let options =
         [Option("--full"), Option("--accept-loss"), Option("--transaction-wait", "T")]
-        + TopicChoice.options
+        + TopicChoice.options + BackupLocation.options
 
-    private let path: String
+    private let location: BackupLocation
     private let request: BackupRun.Request
 
     init(_ options: Options) throws(UsageError) {
-        path = try options.directory()
+        location = try BackupLocation(options)
         request = BackupRun.Request(
             topics: TopicChoice(options), isFull: options.has("--full"),
             acceptsLoss: options.has("--accept-loss"),
@@ -40,15 +43,10 @@ struct BackupCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        do {
-            let directory = try ClusterBackupDirectory(writing: path, session.shell.files)
-            defer { withExtendedLifetime(directory) {} }
+        try await location.open(for: .writing, session) { directory in
             let (backup, copied) = try await BackupRun.run(into: directory, request, session)
             write(backup, copied: Int64(copied), session)
             return .success
-        } catch let error as FileError {
-            session.note("\(error)")
-            return .io
         }
     }
 
@@ -72,21 +70,5 @@ struct BackupCommand: ClusterCommand {
         object.add("secrets", Int64(secrets.count))
         object.add(kept: backup.kept, session.output)
         object.end()
-    }
-}
-
-extension Options {
-    /// The only operand, the directory of a backup.
-    func directory() throws(UsageError) -> String {
-        let path = try operand("directory")
-        if path.isEmpty { throw UsageError(reason: "which directory?") }
-        if path.prefix(while: { $0 != "/" }).hasSuffix(":"),
-            path.drop(while: { $0 != "/" }).hasPrefix("//")
-        {
-            throw UsageError(
-                reason: "\(path) is a URL, and a backup is a local directory; mount the storage, "
-                    + "or copy the directory with another tool")
-        }
-        return path
     }
 }

@@ -13,13 +13,14 @@ internal import Testing
 
     @Test("a URL is not taken for a directory")
     func url() throws {
-        for path in ["s3://bucket/x", "gs://bucket", "https://host/x"] {
+        for path in ["gs://bucket", "https://host", "s3://key:secret@bucket/x", "file://"] {
             let options = try Options([path], known: [])
             #expect(throws: UsageError.self) { try BackupCommand(options) }
             #expect(throws: UsageError.self) { try RestoreCommand(options) }
         }
         for path in ["./s3://bucket", "/mnt/s3://bucket", "backup-12:30"] {
-            #expect(try Options([path], known: []).directory() == path)
+            let location = try BackupLocation(Options([path], known: []))
+            #expect(location.path == path && !location.isBucket)
         }
     }
 

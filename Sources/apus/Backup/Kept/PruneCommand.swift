@@ -20,21 +20,24 @@ struct PruneCommand: ClusterCommand {
                                   pattern, and repeated
           --exclude-topic TOPIC   leaves this topic in them; likewise
 
+        \(BackupLocation.help)
+
           $ apus prune /mnt/backups/kafka --older-than 30d
 
         """
 
     static let options =
         [Option("--kept", "N", repeats: true), Option("--older-than", "T")] + TopicChoice.options
+        + BackupLocation.options
 
-    private let path: String
+    private let location: BackupLocation
     private let topics: TopicChoice
     private let numbers: [UInt32]
     /// In milliseconds.
     private let age: Int64?
 
     init(_ options: Options) throws(UsageError) {
-        path = try options.directory()
+        location = try BackupLocation(options)
         topics = TopicChoice(options)
         age = try options.timeSpan("--older-than")
         numbers = try options.texts("--kept").map { text throws(UsageError) in
@@ -49,23 +52,13 @@ struct PruneCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        do {
-            try prune(session)
+        try await location.open(for: .pruning, session) { directory in
+            try prune(directory, session)
             return .success
-        } catch let error as FileError {
-            session.note("\(error)")
-            if error.isNoSpace {
-                session.note(
-                    "pruning writes a new manifest first. Move one file of \(path)/records to another "
-                        + "disk, prune, and move it back")
-            }
-            return .io
         }
     }
 
-    private func prune(_ session: ClusterSession) throws {
-        let directory = try ClusterBackupDirectory(pruning: path, session.shell.files)
-        defer { withExtendedLifetime(directory) {} }
+    private func prune(_ directory: ClusterBackupDirectory, _ session: ClusterSession) throws {
         var backup = try directory.completeManifest(note: session.note)
         for number in numbers { _ = try backup.keptCopy(number) }
         let (now, before) = (session.cluster.clock.wall(), backup.byteCount)

@@ -24,24 +24,27 @@ struct RestoreCommand: ClusterCommand {
           --keep-expired          sets retention.ms=-1 on the topics whose retention
                                   would delete restored records
 
+        \(BackupLocation.help)
+
           $ apus restore /mnt/backups/kafka --check
           $ apus restore /mnt/backups/kafka -b new-cluster:9092
           $ apus restore /mnt/backups/kafka --topic orders --as orders-old
 
         """
 
-    static let options =
+    static let options = ownOptions + BackupLocation.options
+    private static let ownOptions =
         [Option("--check"), Option("--list"), Option("--keep-expired")] + RestoreChoice.options
 
-    private let path: String
+    private let location: BackupLocation
     private let onlyChecks: Bool
     private let onlyLists: Bool
     private let keepsExpired: Bool
     private let choice: RestoreChoice
 
     init(_ options: Options) throws(UsageError) {
-        path = try options.directory()
-        for other in Self.options.map(\.name) where other != "--list" {
+        location = try BackupLocation(options)
+        for other in Self.ownOptions.map(\.name) where other != "--list" {
             try options.refuse("--list", with: other)
         }
         onlyChecks = options.has("--check")
@@ -51,9 +54,7 @@ struct RestoreCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        do {
-            let directory = try ClusterBackupDirectory(reading: path, session.shell.files)
-            defer { withExtendedLifetime(directory) {} }
+        try await location.open(for: .reading, session) { directory in
             let manifest = try directory.completeManifest(note: session.note)
             if onlyLists {
                 BackupListing.write(manifest, session)
@@ -78,9 +79,6 @@ struct RestoreCommand: ClusterCommand {
                 ? .success : try await RestoreRun(plan, keepsExpired: keepsExpired, session).run()
             write(plan, session)
             return code
-        } catch let error as FileError {
-            session.note("\(error)")
-            return .io
         }
     }
 

@@ -19,6 +19,7 @@ final class RestoreRun {
         "message.timestamp.after.max.ms": "\(Int64.max)",
     ]
     private static let minInSync = "min.insync.replicas"
+    private static let tiering = "remote.storage.enable"
     private static let parallelPartitions = 8
 
     private let plan: RestorePlan
@@ -41,7 +42,7 @@ final class RestoreRun {
         if plan.scope == .topics { try await expectIdleGroups() }
         let marker = try await findOrCreateMarker()
         do {
-            let topics = try await createTopics()
+            let topics = try await createTopics(marker)
             try await writeRecords(to: topics, as: marker.producer)
             for (group, offsets) in plan.offsets.sorted(by: { $0.key < $1.key }) {
                 for (name, partitions) in offsets {
@@ -128,7 +129,9 @@ final class RestoreRun {
     }
 
     /// Returns the topics as the cluster has them, by name.
-    private func createTopics() async throws -> [String: ClusterMetadata.Topic] {
+    private func createTopics(_ marker: RestoreMarker) async throws -> [String: ClusterMetadata
+        .Topic]
+    {
         let topics = plan.backup.userTopics
         let reduced = topics.filter { $0.replicationFactor > brokerCount }.count
         if reduced > 0 {
@@ -136,17 +139,27 @@ final class RestoreRun {
                 "the cluster has only \(brokerCount.counted("broker")), which lowers the replication "
                     + "factor of \(reduced.counted("topic"))")
         }
+        let tiersNewTopics = try await allSettings(of: marker.topic)[Self.tiering] == "true"
         var created: [String: ClusterMetadata.Topic] = [:]
         for topic in topics {
             let (name, count) = (topic.name, topic.partitionCount)
             let replicas = min(Int(topic.replicationFactor), brokerCount)
-            let settings = fitted(topic.settings, of: .topic(name), isQuiet: true)
-                .merging(Self.loadingSettings) { $1 }
-            do { try await create(name, partitions: count, replicas: replicas, settings) } catch let
-                error as ClientError where error.code == .invalidConfig
-            {
-                // The last step reports the setting that is refused.
-                try await create(name, partitions: count, replicas: replicas, Self.loadingSettings)
+            var loading = Self.loadingSettings
+            // It is created as `delete`, and a tiered topic could not be compacted afterwards.
+            if tiersNewTopics, topic.isCompacted { loading[Self.tiering] = "false" }
+            var all = fitted(topic.settings, of: .topic(name), isQuiet: true).merging(loading) {
+                $1
+            }
+            all["remote.log.copy.disable"] = nil
+            // The last step reports the setting that is refused.
+            let choices = [all, Self.withoutTiering(all), loading]
+            for (index, settings) in choices.enumerated() {
+                do {
+                    try await create(name, partitions: count, replicas: replicas, settings)
+                    break
+                } catch let error as ClientError
+                    where error.code == .invalidConfig && index < choices.count - 1
+                {}
             }
             created[name] = try await cluster.untilSettled {
                 try await cluster.describe(topics: [name]).topic(name)
@@ -198,6 +211,21 @@ final class RestoreRun {
 
     // MARK: Settings
 
+    /// All of a topic's settings, also those that it inherits.
+    private func allSettings(of topic: String) async throws -> [String: String] {
+        try await cluster.untilSettled {
+            try await admin.settings(of: .topic(topic)).values { _ in true }
+        }
+    }
+
+    /// For a cluster that has no tiered storage.
+    private static func withoutTiering(_ settings: [String: String]) -> [String: String] {
+        guard settings[tiering] == "true" else { return settings }
+        return settings.filter {
+            !$0.key.hasPrefix("remote.") && !$0.key.hasPrefix("local.retention.")
+        }
+    }
+
     /// Without the settings that name the old brokers, and with no more replicas than there are brokers.
     private func fitted(
         _ settings: [String: String], of owner: SettingOwner, isQuiet: Bool = false
@@ -217,14 +245,20 @@ final class RestoreRun {
         let saved = plan.backup.settings
         try await alter(.allBrokers, to: fitted(saved.allBrokers, of: .allBrokers))
         // The marker has no settings of its own, so it shows what a topic inherits here.
-        let defaults = try await cluster.untilSettled {
-            try await admin.settings(of: .topic(marker.topic)).values { _ in true }
-        }
+        let defaults = try await allSettings(of: marker.topic)
         var keptDefaults: Set<String> = []
         for topic in plan.backup.userTopics {
             let kept = topic.inherited.filter { defaults[$0.key] != $0.value }
             keptDefaults.formUnion(kept.keys)
             var settings = fitted(topic.settings, of: .topic(topic.name)).merging(kept) { $1 }
+            if settings[Self.tiering] == "true",
+                try await allSettings(of: topic.name)[Self.tiering] != "true"
+            {
+                settings = Self.withoutTiering(settings)
+                session.note(
+                    "this cluster does not tier topic \"\(topic.name)\", so all its records stay on the disks"
+                )
+            }
             if keepsExpired, plan.expired[topic.name] != nil { settings["retention.ms"] = "-1" }
             try await alter(
                 .topic(topic.name), to: settings,

@@ -1,7 +1,8 @@
+internal import ApusObjectStorage
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// The files of a cluster's backup, locked for as long as this value lives.
+/// The files of a cluster's backup. A local directory is locked for as long as this value lives.
 ///
 /// Invariant: the bytes that the manifest on disk lists never change. A backup only appends to files
 /// and creates new ones. It then syncs them and replaces the manifest in one step, and only after that
@@ -10,37 +11,27 @@ internal import ApusRecordFormat
 /// The manifest is stored twice, and the second file is read if the first is damaged or missing.
 /// Nothing is removed while the two differ, so either one describes a whole backup.
 struct ClusterBackupDirectory: Sendable {
-    private static let manifestName = "apus-cluster-backup"
+    static let manifestName = "apus-cluster-backup"
     private static let manifestNames = [manifestName, manifestName + ".copy"]
     private static let manifestLimit = 1 << 30
     /// Exists until the first backup is complete. Without it, records have lost their manifest.
     private static let firstRunName = manifestName + ".new"
     private static let lockName = manifestName + ".lock"
-    private static let recordsName = "records"
-    private static let suffix = ".batches"
-    /// A file gets no more batches once it has this size. Space is freed by whole files.
-    private static let fileBytes = 64 << 20
 
-    let path: String
-    let files: any FileSystem
-    private let lock: (any FileLock)?
+    let files: any BackupFiles
 
-    private var manifestPaths: [String] { Self.manifestNames.map { "\(path)/\($0)" } }
-    private var firstRunPath: String { "\(path)/\(Self.firstRunName)" }
-    private var recordsPath: String { "\(path)/\(Self.recordsName)" }
+    var path: String { files.path }
+
+    init(files: any BackupFiles) { self.files = files }
 
     /// Opens a backup to update it, or creates the directory for one.
     init(writing path: String, _ files: any FileSystem) throws {
         try files.createDirectoryDurably(path)
         let names = try files.list(path).filter { $0 != "lost+found" }
-        guard
-            names.isEmpty || (Self.manifestNames + [Self.lockName]).contains(where: names.contains)
-        else {
-            throw BackupFailure(
-                "\(path) is not empty and is not a backup of a cluster; name a new directory")
-        }
-        (self.path, self.files, lock) = (path, files, try Self.takeLock(in: path, files))
-        try files.createDirectoryDurably(recordsPath)
+        try Self.expectOwn(names, in: path)
+        self.files = DirectoryFiles(
+            path: path, files: files, lock: try Self.takeLock(in: path, files))
+        try files.createDirectoryDurably("\(path)/\(ClusterBackup.RecordFile.folder)")
     }
 
     /// Opens a backup to update it, but creates none.
@@ -51,9 +42,32 @@ struct ClusterBackupDirectory: Sendable {
 
     init(reading path: String, _ files: any FileSystem) throws {
         try Self.expectManifest(in: path, files)
-        (self.path, self.files) = (path, files)
         // The directory may be read-only. The checksums still catch a file that changes.
-        do { lock = try Self.takeLock(in: path, files) } catch is FileError { lock = nil }
+        var lock: (any FileLock)?
+        do { lock = try Self.takeLock(in: path, files) } catch is FileError {}
+        self.files = DirectoryFiles(path: path, files: files, lock: lock)
+    }
+
+    /// Checks a bucket's prefix as the initializers check a directory, before anything is written there.
+    static func expectBackup(in store: any ObjectStore, mayBeEmpty: Bool) throws {
+        var names = try store.entries(under: manifestName).map(\.key)
+        guard mayBeEmpty else {
+            if manifestNames.contains(where: names.contains) { return }
+            throw incomplete(store.location)
+        }
+        let top: ObjectPage = try store.wait {
+            store.list(prefix: "", isShallow: true, after: nil, then: $0)
+        }
+        names += top.entries.map(\.key) + top.folders
+        try expectOwn(names.filter { !$0.hasPrefix(BucketLock.folder) }, in: store.location)
+    }
+
+    private static func expectOwn(_ names: [String], in path: String) throws {
+        let own = manifestNames + [lockName, firstRunName]
+        guard names.isEmpty || own.contains(where: names.contains) else {
+            throw BackupFailure(
+                "\(path) is not empty and is not a backup of a cluster; name a new directory")
+        }
     }
 
     private static func expectManifest(in path: String, _ files: any FileSystem) throws {
@@ -73,14 +87,20 @@ struct ClusterBackupDirectory: Sendable {
         return lock
     }
 
-    func path(of file: ClusterBackup.RecordFile) -> String { path(ofFile: file.number) }
+    func path(of file: ClusterBackup.RecordFile) -> String { "\(path)/\(file.name)" }
 
-    private func path(ofFile number: UInt32) -> String { "\(recordsPath)/\(number)\(Self.suffix)" }
+    private func recordFileNames() throws -> [String] {
+        let (folder, suffix) = (ClusterBackup.RecordFile.folder, ClusterBackup.RecordFile.suffix)
+        return try files.names(in: folder).filter { $0.hasSuffix(suffix) }.map { "\(folder)/\($0)" }
+    }
 
-    private func recordFilePaths() throws -> [String] {
-        try files.list(recordsPath).filter { $0.hasSuffix(Self.suffix) }.map {
-            "\(recordsPath)/\($0)"
+    /// nil if it is missing.
+    private func readManifest(_ name: String) throws -> Bytes? {
+        guard let size = try files.size(of: name) else { return nil }
+        guard size <= Self.manifestLimit else {
+            throw BackupFailure.damaged("\(path)/\(name)", "it is larger than 1 GiB")
         }
+        return try files.read(name, count: size, at: 0)
     }
 
     /// nil until the first backup is complete. Throws if neither of its files can be read.
@@ -88,17 +108,20 @@ struct ClusterBackupDirectory: Sendable {
     /// - Parameter note: is told if only one of the files can be read.
     func manifest(note: (String) -> Void = { _ in }) throws -> ClusterBackup? {
         var (found, failure, problem) = (ClusterBackup?.none, (any Error)?.none, "")
-        for path in manifestPaths {
+        for name in Self.manifestNames {
+            let path = "\(self.path)/\(name)"
             do {
-                guard try files.attributes(path) != nil else {
-                    let reason = path == manifestPaths[0] ? "" : " (earlier releases wrote none)"
+                guard let bytes = try readManifest(name) else {
+                    let reason = name == Self.manifestName ? "" : " (earlier releases wrote none)"
                     problem = "\(path) is missing\(reason)"
                     continue
                 }
-                let backup = try ClusterBackup(
-                    decoding: files.readAll(path, limit: Self.manifestLimit), at: path)
+                let backup = try ClusterBackup(decoding: bytes, at: path)
                 found = found ?? backup
             } catch let error as ClusterBackup.LaterVersion {
+                throw error
+            } catch let error as ObjectStoreError where error.kind != .missing {
+                // That says nothing about the file, and its twin may be older.
                 throw error
             } catch {
                 (failure, problem) = (failure ?? error, "\(error)")
@@ -119,7 +142,7 @@ struct ClusterBackupDirectory: Sendable {
 
     /// Whether the file is there, and long enough.
     func has(_ file: ClusterBackup.RecordFile) throws -> Bool {
-        try files.attributes(path(of: file))?.size ?? -1 >= file.size
+        try files.size(of: file.name) ?? -1 >= file.size
     }
 
     /// Appends batches to a partition's files, and lists them in `backup`. Nothing is synced.
@@ -129,20 +152,14 @@ struct ClusterBackupDirectory: Sendable {
         _ batches: [RecordBatch], to partition: TopicPartition, in backup: inout ClusterBackup
     ) throws -> UInt32 {
         var stored = backup[partition]
-        var file = ClusterBackup.RecordFile(number: backup.nextFile)
-        if let last = stored.files.last, last.size < Self.fileBytes {
-            file = stored.files.removeLast()
-        } else {
-            backup.nextFile &+= 1
-        }
+        var file = try files.fileToAppend(to: &stored.files, next: &backup.nextFile)
         var writer = ByteWriter(capacity: batches.reduce(0) { $0 + $1.bytes.count })
         for batch in batches {
             writer.write(raw: batch.bytes)
             file.end = batch.header.nextOffset
         }
         let bytes = writer.finish()
-        try files.open(path(of: file), file.size == 0 ? .replace : .readWrite)
-            .write(bytes, at: file.size)
+        try files.append(bytes, to: file)
         file.size += bytes.count
         file.checksum = CRC32C.checksum(bytes, continuing: file.checksum)
         stored.files.append(file)
@@ -154,56 +171,49 @@ struct ClusterBackupDirectory: Sendable {
     ///
     /// - Parameter written: the numbers of the files that were appended to.
     func commit(_ backup: ClusterBackup, written: Set<UInt32>) throws {
-        for file in backup.files where written.contains(file.number) {
-            try files.open(path(of: file), .readWrite).synchronize()
-        }
-        try files.synchronizeDirectory(recordsPath)
+        try files.synchronize(backup.files.filter { written.contains($0.number) })
         let bytes = backup.encoded()
         guard bytes.count <= Self.manifestLimit else {
             throw BackupFailure(
                 "the manifest would be larger than 1 GiB; remove kept copies with apus prune")
         }
-        for file in manifestPaths { try files.replaceDurably(file, with: bytes, directory: path) }
+        for name in Self.manifestNames { try files.replace(name, with: bytes) }
     }
 
     /// Removes the files and the bytes that the manifest on disk does not list. Call it before the
     /// first `append`, too. Throws if there are records whose manifest is lost.
     func removeUnlisted() throws {
         // After a power cut an earlier manifest must not come back without its files.
-        try files.synchronizeDirectory(path)
+        try files.synchronizeTop()
         let backup = try manifest()
         if let backup { try settleManifests(on: backup) } else { try beginFirstRun() }
-        let listed = (backup?.fileSizes ?? [:]).map { (path(ofFile: $0.key), $0.value) }
-        let sizes = Dictionary(listed) { $1 }
-        for path in try recordFilePaths() {
-            guard let size = sizes[path] else {
-                try files.remove(path)
-                continue
-            }
-            if try files.attributes(path)?.size ?? 0 > size {
-                try files.open(path, .readWrite).truncate(to: size)
-            }
+        let listed = (backup?.fileSizes ?? [:]).map {
+            (ClusterBackup.RecordFile(number: $0.key).name, $0.value)
+        }
+        let (sizes, names) = (Dictionary(listed) { $1 }, try recordFileNames())
+        try files.remove(names.filter { sizes[$0] == nil })
+        for name in names {
+            guard let size = sizes[name], try files.size(of: name) ?? 0 > size else { continue }
+            try files.truncate(name, to: size)
         }
     }
 
     /// Completes a commit that was interrupted after its first manifest, and repairs a damaged one.
     private func settleManifests(on backup: ClusterBackup) throws {
         let bytes = backup.encoded()
-        for file in manifestPaths where try files.attributes(file) != nil {
-            if (try? files.readAll(file, limit: Self.manifestLimit)) == bytes { continue }
-            try files.replaceDurably(file, with: bytes, directory: path)
+        for name in Self.manifestNames where try files.size(of: name) != nil {
+            if (try? readManifest(name)) != bytes { try files.replace(name, with: bytes) }
         }
-        if try files.attributes(firstRunPath) != nil { try files.remove(firstRunPath) }
+        if try files.size(of: Self.firstRunName) != nil { try files.remove([Self.firstRunName]) }
     }
 
     private func beginFirstRun() throws {
-        if try files.attributes(firstRunPath) != nil { return }
-        guard try recordFilePaths().isEmpty else {
+        if try files.size(of: Self.firstRunName) != nil { return }
+        guard try recordFileNames().isEmpty else {
             throw BackupFailure(
                 "\(path) has records, but its file \(Self.manifestName) is missing; put that back, "
                     + "or name a new directory")
         }
-        _ = try files.open(firstRunPath, .replace)
-        try files.synchronizeDirectory(path)
+        try files.mark(Self.firstRunName)
     }
 }

@@ -7,7 +7,6 @@ internal import ApusRecordFormat
 struct StoredRecords {
     /// A batch that is rebuilt from this many bytes of records stays below 2 GiB.
     static let decompressionLimit = 512 << 20
-    private static let readBytes = 1 << 20
 
     private let directory: ClusterBackupDirectory
     private let partition: ClusterBackup.Partition
@@ -82,10 +81,12 @@ struct StoredRecords {
         guard try directory.has(file) else {
             throw BackupFailure.damaged(path, "it is missing or too short")
         }
-        let (handle, left) = (try directory.files.open(path, .read), file.size - position)
-        var bytes = try handle.read(count: min(left, Self.readBytes), at: position)
+        let (source, left) = (directory.files, file.size - position)
+        var bytes = try source.read(file.name, count: min(left, source.readBytes), at: position)
         let size = try RecordBatchHeader(reading: bytes).sizeInBytes
-        if size > bytes.count, size <= left { bytes = try handle.read(count: size, at: position) }
+        if size > bytes.count, size <= left {
+            bytes = try source.read(file.name, count: size, at: position)
+        }
         let batch = try RecordBatch(atFrontOf: bytes)
         buffered = RecordBatches(bytes, from: size)
         return batch
