@@ -40,6 +40,7 @@ PAGES = {
     "docs/operating/monitoring.md": "",
     "docs/reference/command-line.md": BROKER,
     "docs/operating/cluster-backups.md": BROKER,
+    "docs/operating/tiered-storage.md": "",
     "docs/operating/console.md": "",
     "docs/reference/compatibility.md": BROKER,
 }
