@@ -33,12 +33,14 @@ class Node(Broker):
         super().__init__(program, directory, overrides, host=machine.host if machine else None)
         self.name, self.machine, self.neighbours = name, machine, neighbours
         self.cluster_id = None
+        #: A command that runs the program, for example among other mounts.
+        self.wrapper = []
         if machine:
             (self.directory / "data").mkdir(parents=True)
             own_disk(self.directory / "data")
 
     def command(self) -> list:
-        command = super().command()
+        command = [*self.wrapper, *super().command()]
         return self.machine.command(command) if self.machine else command
 
     def format(self):

@@ -60,6 +60,7 @@ class Context:
         self.topics = 0
         self.brokers = 0
         self.text_bytes = 0
+        self.bucket_server = "minio"
         # Names must not meet those of an earlier run against the same outside broker.
         self.prefix = f"t{int(time.time()) % 1_000_000}-" if outside else ""
 

@@ -19,6 +19,7 @@ def main() -> int:
     parser.add_argument(
         "--only", metavar="PATTERN", action="append", help="cases whose name contains one of these"
     )
+    parser.add_argument("--seaweedfs", action="store_true", help="its buckets instead of MinIO's")
     parser.add_argument("--list", action="store_true", help="name the cases and stop")
     parser.add_argument("--keep", action="store_true", help="keep the brokers' files and logs")
     parser.add_argument("--verbose", action="store_true", help="tracebacks and the clients' logs")
@@ -46,6 +47,8 @@ def main() -> int:
         context = harness.Context(
             options.brokerd, options.apus, folder, options.short, options.bootstrap, options.worker
         )
+        if options.seaweedfs:
+            context.bucket_server = "seaweedfs"
         try:
             return harness.run(context, chosen, options.verbose)
         finally:

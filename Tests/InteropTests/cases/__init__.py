@@ -27,6 +27,7 @@ MODULES = (
     "zookeeper_era",
     "reassignment",
     "balancing",
+    "tiered",
     "runbook",
     "shell",
     "manual",
