@@ -15,24 +15,35 @@ extension PatternParser {
             position += 1
             return .assertion(assertion)
         }
-        if let set = escapedClass() { return .character(folded(set)) }
+        if let set = try escapedClass() { return .character(folded(set)) }
         return literal(try escapedCharacter())
     }
 
-    /// `\d`, `\w`, `\s` and their opposites.
-    private mutating func escapedClass() -> ASCIISet? {
-        let set: ASCIISet
-        switch peek {
-        case "d": set = .digits
-        case "D": set = ASCIISet.digits.inverted
-        case "w": set = .word
-        case "W": set = ASCIISet.word.inverted
-        case "s": set = .space
-        case "S": set = ASCIISet.space.inverted
+    /// `\d`, `\w`, `\s`, `\p{…}` and their opposites.
+    private mutating func escapedClass() throws(TopicPatternError) -> CharacterClass? {
+        guard let letter = peek else { return nil }
+        var set = CharacterClass(.digits)
+        switch letter {
+        case "d", "D": break
+        case "w", "W": set.ascii = .word
+        case "s", "S":
+            set.ascii = isForText ? ASCIISet.space.union(ASCIISet(0x0b)) : .space
+            if isForText, let separators = CharacterClass(category: "Z") { set.add(separators) }
+        case "p" where isForText, "P" where isForText:
+            let name = String(
+                String.UnicodeScalarView(
+                    text.dropFirst(position + 2).prefix(20).prefix { $0 != "}" }))
+            let (start, found) = (position, CharacterClass(category: name))
+            position += 1
+            guard let found, skip("{\(name)}") else {
+                position = start
+                throw error("'\\\(letter)' needs a general category in braces, such as {L}")
+            }
+            return letter == "p" ? found : found.inverted
         default: return nil
         }
         position += 1
-        return set
+        return letter.properties.isUppercase ? set.inverted : set
     }
 
     private mutating func escapedCharacter() throws(TopicPatternError) -> Unicode.Scalar {
@@ -52,6 +63,7 @@ extension PatternParser {
             return Unicode.Scalar(control)
         }
         if character == "x" { return try hexadecimal() }
+        if isForText, let character = try textEscape() { return character }
         if character == "0" { return octal() }
         guard character.isASCII, !ASCIISet.word.contains(UInt8(character.value)) else {
             throw error("'\\\(character)' is not supported")
@@ -60,25 +72,56 @@ extension PatternParser {
         return character
     }
 
+    /// What only JavaScript has: `\u`, `\cX`, `\_`, and `\b` in brackets.
+    private mutating func textEscape() throws(TopicPatternError) -> Unicode.Scalar? {
+        if skip("_") { return "_" }
+        if skip("b") { return "\u{8}" }
+        if skip("c") {
+            guard let letter = peek, letter.isASCII, letter.properties.isAlphabetic else {
+                throw error("'\\c' needs a letter")
+            }
+            return Unicode.Scalar(UInt8(take().value % 32))
+        }
+        guard skip("u") else { return nil }
+        var value = try hexadecimalNumber("u", digits: 4)
+        if (0xd800..<0xdc00).contains(value), skip("\\u") {
+            let low = try hexadecimalNumber("u", digits: 4)
+            if (0xdc00..<0xe000).contains(low) {
+                value = 0x10000 + (value - 0xd800) << 10 + (low - 0xdc00)
+            }
+        }
+        guard let character = Unicode.Scalar(value) else { throw error("'\\u' names no character") }
+        return character
+    }
+
     /// `\x` with two digits, or with any number of them in braces.
     private mutating func hexadecimal() throws(TopicPatternError) -> Unicode.Scalar {
         position += 1
+        guard let character = Unicode.Scalar(try hexadecimalNumber("x", digits: 2)) else {
+            throw error("'\\x{...}' names no character")
+        }
+        return character
+    }
+
+    private mutating func hexadecimalNumber(_ letter: String, digits: Int) throws(TopicPatternError)
+        -> UInt32
+    {
         let isBraced = skip("{")
         var value: UInt32 = 0
         var count = 0
-        while let digit = peek.flatMap({ UInt32(String($0), radix: 16) }), isBraced || count < 2 {
+        while let digit = peek.flatMap({ UInt32(String($0), radix: 16) }),
+            isBraced || count < digits
+        {
             // Saturates above every scalar.
             value = min(value * 16 + digit, 0x11_0000)
             count += 1
             position += 1
         }
-        guard isBraced ? count > 0 && skip("}") : count == 2 else {
-            throw error("'\\x' needs two hexadecimal digits, or digits in braces")
+        guard isBraced ? count > 0 && skip("}") : count == digits else {
+            let number = digits == 2 ? "two" : "four"
+            throw error("'\\\(letter)' needs \(number) hexadecimal digits, or digits in braces")
         }
-        guard let character = Unicode.Scalar(value) else {
-            throw error("'\\x{...}' names no character")
-        }
-        return character
+        return value
     }
 
     /// `\0` and up to two more octal digits.
@@ -94,13 +137,14 @@ extension PatternParser {
     }
 
     /// After an opening bracket.
-    mutating func characterClass() throws(TopicPatternError) -> ASCIISet {
+    mutating func characterClass() throws(TopicPatternError) -> CharacterClass {
         let isNegated = skip("^")
-        var set = ASCIISet.none
-        var isFirst = true
+        var set = CharacterClass(.none)
+        // RE2 takes a first ']' as a character. JavaScript has the empty class.
+        var isFirst = !isForText
         while isFirst || peek != "]" {
             guard peek != nil else { throw error("missing ']'") }
-            set = set.union(try classElement())
+            set.add(try classElement())
             isFirst = false
         }
         position += 1
@@ -109,23 +153,23 @@ extension PatternParser {
     }
 
     /// A named class, an escaped one, a character or a range.
-    private mutating func classElement() throws(TopicPatternError) -> ASCIISet {
-        if skip("[:") { return try namedClass() }
+    private mutating func classElement() throws(TopicPatternError) -> CharacterClass {
+        if !isForText, skip("[:") { return CharacterClass(try namedClass()) }
         if skip("\\") {
-            if let set = escapedClass() { return set }
+            if let set = try escapedClass() { return set }
             position -= 1
         }
         let first = try classCharacter()
         // A hyphen before the closing bracket stands for itself.
         guard peek == "-", position + 1 < text.count, text[position + 1] != "]" else {
-            return ASCIISet(first.value)
+            return CharacterClass(first.value...first.value)
         }
         position += 1
         let last = try classCharacter()
         guard first.value <= last.value else {
             throw error("the range '\(first)-\(last)' is out of order")
         }
-        return ASCIISet(first.value...last.value)
+        return CharacterClass(first.value...last.value)
     }
 
     private mutating func classCharacter() throws(TopicPatternError) -> Unicode.Scalar {

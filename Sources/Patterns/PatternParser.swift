@@ -18,11 +18,16 @@ struct PatternParser {
     }
 
     let text: [Unicode.Scalar]
+    /// Whether it is a `TextPattern`, for which JavaScript's syntax counts over RE2's.
+    let isForText: Bool
     var position = 0
     var flags = Flags()
     private var depth = 0
 
-    init(_ source: String) { text = Array(source.unicodeScalars) }
+    init(_ source: String, isForText: Bool = false) {
+        text = Array(source.unicodeScalars)
+        self.isForText = isForText
+    }
 
     mutating func parse() throws(TopicPatternError) -> PatternSyntax {
         let syntax = try alternatives()
@@ -67,7 +72,8 @@ struct PatternParser {
         let character = take()
         switch character {
         case ".":
-            return .character(flags.dotMatchesNewline ? .all : ASCIISet.newline.inverted)
+            let breaks = isForText ? ASCIISet.newline.union(ASCIISet(0x0d)) : .newline
+            return .character(flags.dotMatchesNewline ? .all : CharacterClass(breaks).inverted)
         case "^": return .assertion(.start)
         case "$": return .assertion(.end)
         case "[": return .character(try characterClass())
@@ -78,10 +84,15 @@ struct PatternParser {
     }
 
     func literal(_ character: Unicode.Scalar) -> PatternSyntax {
-        .character(folded(ASCIISet(character.value)))
+        .character(folded(CharacterClass(character.value...character.value)))
     }
 
-    func folded(_ set: ASCIISet) -> ASCIISet { flags.ignoresCase ? set.foldingCase : set }
+    /// Only ASCII letters have another case here.
+    func folded(_ set: CharacterClass) -> CharacterClass {
+        var result = set
+        if flags.ignoresCase { result.ascii = set.ascii.foldingCase }
+        return result
+    }
 }
 
 // MARK: Repetition

@@ -13,23 +13,28 @@ package struct PatternProgram: Sendable {
     }
 
     let instructions: [Instruction]
+    /// What each `take` takes outside ASCII, by its place.
+    let wide: [Int: WideSet]
     package var size: Int { instructions.count }
 
     /// Throws when there would be more than `sizeLimit` instructions.
-    init(_ syntax: PatternSyntax, sizeLimit: Int) throws(TopicPatternError) {
-        var builder = Builder(sizeLimit: sizeLimit)
+    ///
+    /// - Parameter takesWide: if false, no text with a character outside ASCII matches.
+    init(_ syntax: PatternSyntax, sizeLimit: Int, takesWide: Bool = false) throws(TopicPatternError)
+    {
+        var builder = Builder(sizeLimit: sizeLimit, takesWide: takesWide)
         try builder.add(syntax)
         try builder.append(.accept)
-        instructions = builder.instructions
+        (instructions, wide) = (builder.instructions, builder.wide)
     }
 
     private struct Builder {
         let sizeLimit: Int
+        let takesWide: Bool
         var instructions: [Instruction] = []
+        var wide: [Int: WideSet] = [:]
         /// Also counts parts that become no instruction: they can be repeated just as often.
         var parts = 0
-
-        init(sizeLimit: Int) { self.sizeLimit = sizeLimit }
 
         mutating func append(_ instruction: Instruction) throws(TopicPatternError) {
             instructions.append(instruction)
@@ -47,7 +52,9 @@ package struct PatternProgram: Sendable {
             try checkSize(parts)
             switch syntax {
             case .empty: break
-            case .character(let set): try append(.take(set))
+            case .character(let set):
+                if takesWide, !set.wide.isEmpty { wide[instructions.count] = set.wide }
+                try append(.take(set.ascii))
             case .assertion(let assertion): try append(.require(assertion))
             case .sequence(let elements):
                 for element in elements { try add(element) }
@@ -141,6 +148,10 @@ package struct PatternRun: Sendable {
             (position, isAccepted) = (position + 1, false)
             step += 1
             steps += waiting.count
+            if byte >= 0x80 {
+                takeWide(beginningWith: byte)
+                continue
+            }
             for place in waiting {
                 if case .take(let set) = program.instructions[place], set.contains(byte) {
                     follow(place + 1)
@@ -148,6 +159,20 @@ package struct PatternRun: Sendable {
             }
         }
         return isAccepted
+    }
+
+    /// Reads the rest of a character outside ASCII. The text is valid UTF-8, since it is a string's.
+    private mutating func takeWide(beginningWith first: UInt8) {
+        let length = (~first).leadingZeroBitCount
+        let rest = text[position..<position + length - 1]
+        let value = rest.reduce(UInt32(first & (0x7f >> length))) { $0 << 6 | UInt32($1 & 0x3f) }
+        position = rest.endIndex
+        guard let scalar = Unicode.Scalar(value) else { return }
+        for place in waiting {
+            guard let set = program.wide[place] else { continue }
+            steps += 4 + set.ranges.count
+            if set.contains(scalar) { follow(place + 1) }
+        }
     }
 
     /// Goes from an instruction as far as no character is needed.

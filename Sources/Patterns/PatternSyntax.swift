@@ -2,7 +2,7 @@
 indirect enum PatternSyntax: Sendable {
     /// Matches the empty text.
     case empty
-    case character(ASCIISet)
+    case character(CharacterClass)
     case assertion(PatternAssertion)
     case sequence([PatternSyntax])
     case alternatives([PatternSyntax])
@@ -10,8 +10,7 @@ indirect enum PatternSyntax: Sendable {
     case repetition(PatternSyntax, minimum: Int, maximum: Int?)
 }
 
-/// Something that must hold between two characters. Names have no line breaks, so the ends of the
-/// text and of a line are the same.
+/// Something that must hold between two characters. `start` and `end` are those of the whole text.
 enum PatternAssertion: Sendable {
     case start
     case end
@@ -52,7 +51,7 @@ struct ASCIISet: Equatable, Sendable {
     /// Blank, tab, line feed, form feed and carriage return. (As characters they take a second to compile.)
     static let space = ASCIISet(0x20).union(ASCIISet(0x09...0x0a)).union(ASCIISet(0x0c...0x0d))
 
-    /// One character; none where it is not ASCII, as no topic name has such a one.
+    /// One character; none if it is not ASCII.
     init(_ character: UInt32) {
         bits = character < 128 ? 1 << UInt128(character) : 0
     }
