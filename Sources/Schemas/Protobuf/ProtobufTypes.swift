@@ -1,0 +1,181 @@
+internal import ApusPrimitives
+
+/// The messages, enums and extensions of a file and of all that it imports, by their full names.
+///
+/// Types refer to one another by name, so recursive types make no cycle of objects.
+struct ProtobufTypes: Sendable {
+    var messages: [String: MessageLayout] = [:]
+    var enums: [String: EnumLayout] = [:]
+    var extensions: [String: FieldLayout] = [:]
+    /// By the extended message, then by number.
+    var extensionsByNumber: [String: [Int32: FieldLayout]] = [:]
+
+    var count: Int { messages.count + enums.count + extensions.count }
+
+    /// Adds the names that are new. Two imports may depend on different versions of one file.
+    mutating func add(_ other: ProtobufTypes) {
+        messages.merge(other.messages) { known, _ in known }
+        enums.merge(other.enums) { known, _ in known }
+        extensions.merge(other.extensions) { known, _ in known }
+        extensionsByNumber.merge(other.extensionsByNumber) { $0.merging($1) { known, _ in known } }
+    }
+
+    func field(numbered number: Int32, of message: MessageLayout) -> FieldLayout? {
+        message.fieldsByNumber[number] ?? extensionsByNumber[message.name]?[number]
+    }
+
+    /// The type of a field that is a message or a group.
+    func message(of field: FieldLayout) throws(SchemaError) -> MessageLayout {
+        guard let message = messages[field.typeName] else {
+            throw SchemaError(.invalidSchema, "\(field.typeName.abridged) is not a message")
+        }
+        return message
+    }
+
+    /// Sorts the values of one message by field, with Protobuf's rules for what comes twice.
+    ///
+    /// - Parameter pieces: several if the message itself came more than once.
+    func contents(of pieces: [Bytes], as message: MessageLayout, _ budget: inout SchemaBudget)
+        throws(SchemaError) -> MessageContents
+    {
+        var values: [Int32: [WireField]] = [:]
+        var chosen: [Int: Int32] = [:]
+        var contents = MessageContents()
+        for piece in pieces {
+            for value in try WireField.all(in: piece, &budget) {
+                guard let field = field(numbered: value.number, of: message),
+                    value.kind == field.wireKind || value.kind == .delimited && field.canBePacked
+                else {
+                    contents.unknown.append(wire: value)
+                    continue
+                }
+                if let oneof = field.oneof,
+                    let other = chosen.updateValue(field.number, forKey: oneof),
+                    other != field.number
+                {
+                    values[other] = nil
+                }
+                if value.kind != field.wireKind {
+                    var reader = ByteReader(value.bytes)
+                    var element = WireField(number: field.number, kind: field.wireKind)
+                    while reader.remaining > 0 {
+                        try budget.spend(WireField.steps)
+                        try element.readValue(from: &reader)
+                        values[field.number, default: []].append(element)
+                    }
+                } else if field.isRepeated || field.isMessage {
+                    values[field.number, default: []].append(value)
+                } else {
+                    values[field.number] = [value]
+                }
+            }
+        }
+        contents.fields = values.keys.sorted().compactMap { number in
+            field(numbered: number, of: message).map { ($0, values[number] ?? []) }
+        }
+        return contents
+    }
+}
+
+/// One level of a message's data.
+struct MessageContents {
+    /// Ascending by number. Each has a value, and only repeated fields and messages have more.
+    var fields: [(field: FieldLayout, values: [WireField])] = []
+    /// What the schema does not declare, as it was on the wire.
+    var unknown: [UInt8] = []
+
+    /// The values of a field; none if it is absent.
+    subscript(number: Int32) -> [WireField] {
+        fields.first { $0.field.number == number }?.values ?? []
+    }
+}
+
+/// What reading and writing a message's data needs to know.
+final class MessageLayout: Sendable {
+    let name: String
+    /// The name without the package.
+    let localName: String
+    /// Ascending by number.
+    let fields: [FieldLayout]
+    let fieldsByNumber: [Int32: FieldLayout]
+    /// By declared name and by JSON name.
+    let fieldsByName: [ExactString: FieldLayout]
+    let required: [FieldLayout]
+    let oneofs: [String]
+    /// If so, `fields` are the key and the value.
+    let isMapEntry: Bool
+    let wellKnown: WellKnownType?
+
+    init(_ message: ProtoMessage, named name: String, in file: ProtoFile) {
+        self.name = name
+        localName = String(name.dropFirst(file.package.isEmpty ? 0 : file.package.utf8.count + 1))
+        let fields = message.fields.map { FieldLayout($0, in: name, isProto3: file.isProto3) }
+            .sorted { $0.number < $1.number }
+        self.fields = fields
+        fieldsByNumber = Dictionary(fields.map { ($0.number, $0) }) { first, _ in first }
+        let names = fields.map { ($0.jsonName.exact, $0) } + fields.map { ($0.name.exact, $0) }
+        fieldsByName = Dictionary(names) { first, _ in first }
+        required = fields.filter { $0.label == .required }
+        oneofs = message.oneofs.map(\.name)
+        isMapEntry = message.keyAndValue != nil
+        wellKnown = WellKnownType(name, fields)
+    }
+
+    /// What JSON calls a field. Of two with one JSON name, the second goes by its declared name.
+    func memberName(of field: FieldLayout) -> String {
+        field.extendee != nil || fieldsByName[field.jsonName] === field
+            ? field.jsonName : field.name
+    }
+}
+
+final class FieldLayout: Sendable {
+    /// That of an extension is its full name.
+    let name: String
+    let jsonName: String
+    let number: Int32
+    let label: ProtoField.Label?
+    let kind: ProtoField.Kind
+    /// A full name, or that of a scalar.
+    let typeName: String
+    let oneof: Int?
+    let extendee: String?
+    let wireKind: WireField.Kind
+    private let prefersPacking: Bool
+
+    init(_ field: ProtoField, in scope: String, isProto3: Bool) {
+        extendee = field.extendee?.full
+        name = field.extendee == nil ? field.name : scope.qualifying(field.name)
+        jsonName = field.extendee == nil ? field.jsonName ?? field.camelCaseName : "[\(name)]"
+        (number, label, kind, oneof) = (field.number, field.label, field.kind, field.oneof)
+        prefersPacking = field.isPacked ?? isProto3
+        switch field.kind {
+        case .scalar(let scalar): (typeName, wireKind) = (scalar.rawValue, scalar.wireKind)
+        case .message: (typeName, wireKind) = (field.type.full, .delimited)
+        case .enumeration: (typeName, wireKind) = (field.type.full, .varint)
+        case .group: (typeName, wireKind) = (field.type.full, .group)
+        }
+    }
+
+    var isRepeated: Bool { label == .repeated }
+    var isMessage: Bool { kind == .message || kind == .group }
+    var isNumeric: Bool { wireKind != .delimited && wireKind != .group }
+    var canBePacked: Bool { isRepeated && isNumeric }
+    var isPacked: Bool { canBePacked && prefersPacking }
+    /// Whether zero, or the empty string, is the same as no value.
+    var omitsZero: Bool { label == nil && oneof == nil && extendee == nil && !isMessage }
+}
+
+final class EnumLayout: Sendable {
+    /// The first name of each number.
+    let names: [Int32: String]
+    let numbers: [ExactString: Int32]
+    /// The first value, which is the default.
+    let first: Int32
+
+    init(_ enumeration: ProtoEnum) {
+        let values = enumeration.values
+        names = Dictionary(values.map { ($0.number, $0.name) }) { first, _ in first }
+        numbers = Dictionary(values.map { ($0.name.exact, $0.number) }) { first, _ in first }
+        first = values.first?.number ?? 0
+    }
+}
