@@ -70,6 +70,7 @@ let package = Package(
         module("JSON", ["ApusCodecs"]),
         module("JSONText", ["ApusPrimitives"]),
         module("Patterns", []),
+        module("Schemas", ["ApusJSONText", "ApusPatterns", "ApusPrimitives"]),
         module("LogEngine", ["ApusRecordFormat", "ApusPrimitives"]),
         module("ObjectStorage", ["ApusPrimitives"]),
         module("Archive", ["ApusLogEngine", "ApusObjectStorage"]),
@@ -156,6 +157,7 @@ let package = Package(
 
         .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
+        tests("SchemasTests", ["ApusSchemas", "ApusJSONText", "ApusPrimitives"]),
         tests("JSONTextTests", ["ApusJSONText", "ApusPrimitives"]),
         tests("RecordFormatTests", ["ApusJSONText", "ApusRecordFormat", "ApusPrimitives"]),
         tests(

@@ -10,6 +10,7 @@ struct ImportTests {
         "JSON": ["Codecs", "Foundation"],
         "JSONText": ["Primitives"],
         "Patterns": [],
+        "Schemas": ["JSONText", "Patterns", "Primitives"],
         "LogEngine": ["RecordFormat", "Primitives"],
         "ObjectStorage": ["Primitives"],
         "Archive": ["LogEngine", "ObjectStorage"],

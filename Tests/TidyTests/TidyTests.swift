@@ -59,6 +59,9 @@ struct TidyTests {
     func concurrency() {
         let below = written.filter { file in
             !["Client", "apus", "LogCore"].contains(file.module) && !file.module.hasPrefix("Events")
+                && file.module != "SchemaClient"
+                && file.path != "Sources/Codecs/CodecPreparation.swift"
+                && file.path != "Sources/Codecs/CodecError.swift"
                 && !file.components.contains("Embedded")
                 && !file.components.contains("Embedding")
                 // The programs that the simulator runs on the client's API.

@@ -1,0 +1,138 @@
+internal import ApusJSONText
+internal import ApusPrimitives
+
+/// The sort of JSON that a type's values are written as, in the style `bare`.
+enum JSONSort {
+    case null, boolean, number, string, array, object
+
+    init(_ type: AvroType) {
+        switch type.kind {
+        case .null: self = .null
+        case .boolean: self = .boolean
+        case .int, .long, .float, .double: self = .number
+        case .bytes, .fixed: self = if case .decimal? = type.logical { .number } else { .string }
+        case .string, .enumeration: self = .string
+        case .array: self = .array
+        case .record, .map, .union: self = .object
+        }
+    }
+
+    init(_ value: JSONValue) {
+        switch value {
+        case .null: self = .null
+        case .bool: self = .boolean
+        case .number: self = .number
+        case .string: self = .string
+        case .array: self = .array
+        case .object: self = .object
+        }
+    }
+}
+
+/// Writes values as JSON that `AvroFromJSON` reads back as the same values.
+///
+/// Bytes are strings of U+0000 to U+00FF, as in Avro's JSON encoding. A float that is not finite is
+/// "NaN", "Infinity" or "-Infinity". The style `bare` is for people: it also writes a decimal as a
+/// number and a fixed UUID as its text.
+struct AvroToJSON: ~Copyable {
+    private let schema: AvroSchema
+    private let style: UnionStyle
+    private let limit: Int
+    private var output = JSONWriter()
+    /// For each union that has been met, how many of its branches are of each sort.
+    private var sorts: [ObjectIdentifier: [JSONSort: Int]] = [:]
+
+    init(_ schema: AvroSchema, _ style: UnionStyle, limit: Int) {
+        (self.schema, self.style, self.limit) = (schema, style, limit)
+    }
+
+    consuming func finish() -> [UInt8] { output.finish().array }
+
+    mutating func write(_ value: AvroValue, of index: AvroSchema.Index) throws(SchemaError) {
+        var (value, type) = (value, schema[index])
+        let isWrapped = enterUnion(&value, &type)
+        switch value {
+        case .array(let items):
+            output.beginArray()
+            for item in items { try write(item, of: type.element) }
+            output.endArray()
+        case .map(let entries):
+            output.beginObject()
+            for (key, value) in entries {
+                output.name(key)
+                try write(value, of: type.element)
+            }
+            output.endObject()
+        case .record(let values):
+            output.beginObject()
+            for position in values.indices {
+                output.name(type.parts.fields[position].name)
+                try write(values[position], of: type.parts.fields[position].type)
+            }
+            output.endObject()
+        default: output.write(scalar(value, of: type))
+        }
+        if isWrapped { output.endObject() }
+        guard output.count <= limit else {
+            throw SchemaError(.tooLarge, "the JSON has more than \(limit) bytes")
+        }
+    }
+
+    /// Replaces a union's value and type by those of its branch. Returns whether it has opened an object.
+    private mutating func enterUnion(_ value: inout AvroValue, _ type: inout AvroType) -> Bool {
+        guard case .union(let branch, let inner) = value else { return false }
+        let union = type
+        (value, type) = (inner, schema[union.parts.children[branch]])
+        guard needsLabel(value, of: type, in: union) else { return false }
+        output.beginObject()
+        output.name(type.label)
+        return true
+    }
+
+    /// Whether a union's value must be wrapped in an object that names its branch.
+    private mutating func needsLabel(_ value: AvroValue, of branch: AvroType, in union: AvroType)
+        -> Bool
+    {
+        if branch.kind == .null { return false }
+        if style == .wrapped { return true }
+        let id = ObjectIdentifier(union)
+        let counts =
+            sorts[id]
+            ?? union.parts.children.reduce(into: [:]) { $0[JSONSort(schema[$1]), default: 0] += 1 }
+        sorts[id] = counts
+        if counts[JSONSort(branch)] != 1 { return true }
+        switch value {
+        case .record(let values):
+            // An object with one member could be taken for a wrapped value.
+            return values.count == 1 && union.parts.positions[branch.parts.fields[0].name] != nil
+        case .map(let entries):
+            return entries.first.map { union.parts.positions[$0.key] != nil } ?? false
+        case .float, .double, .bytes:
+            return counts[.string] != nil && JSONSort(scalar(value, of: branch)) != JSONSort(branch)
+        default: return false
+        }
+    }
+
+    private func scalar(_ value: AvroValue, of type: AvroType) -> JSONValue {
+        switch value {
+        case .boolean(let flag): return .bool(flag)
+        case .integer(let number): return .integer(number)
+        case .float(let number) where number.isFinite: return .number(number.description)
+        case .float(let number): return scalar(.double(Double(number)), of: type)
+        case .double(let number):
+            if number.isFinite { return .double(number) }
+            return .string(number.isNaN ? "NaN" : number < 0 ? "-Infinity" : "Infinity")
+        case .string(let text): return .string(text)
+        case .symbol(let position): return .string(type.parts.symbols[position])
+        case .bytes(let bytes):
+            if style == .bare, let decimal = AvroDecimal(bytes, of: type) {
+                return .number(decimal.text)
+            }
+            if style == .bare, type.logical == .uuid, let id = SchemaGUID(bytes: bytes.array) {
+                return .string(id.description)
+            }
+            return .string(String(String.UnicodeScalarView(bytes.array.map(Unicode.Scalar.init))))
+        case .null, .array, .map, .record, .union: return .null
+        }
+    }
+}
