@@ -30,6 +30,19 @@ package enum SupportedFeatures {
     /// Streams groups (KIP-1071).
     package static let streams = FeatureRange(name: "streams.version", minimum: 0, maximum: 1)
 
+    /// Tiered storage. It is not in `all`, because a broker has it only if it has a bucket.
+    package static let archives = FeatureRange(name: "apus.archive.version", minimum: 0, maximum: 1)
+
+    /// What a node announces.
+    package static func all(withArchives: Bool) -> [FeatureRange] {
+        withArchives ? [archives] + all : all
+    }
+
+    /// Whether the metadata may have tiered topics.
+    package static func hasArchives(_ image: MetadataImage) -> Bool {
+        image.features[archives.name] ?? 0 > 0
+    }
+
     /// The levels that a new cluster starts at, beside its metadata version. `share.version` is 1
     /// because Kafka 4.2 and 4.3 cannot join a cluster at 2.
     package static let initialLevels = [
@@ -73,7 +86,9 @@ package enum SupportedFeatures {
     }
 
     /// Whether this release can work at the level.
-    package static func supports(_ feature: FeatureLevel) -> Bool { all.allows(feature) }
+    package static func supports(_ feature: FeatureLevel) -> Bool {
+        all(withArchives: true).allows(feature)
+    }
 
     /// The first of the cluster's levels that this release cannot work at.
     package static func unsupported(in image: MetadataImage) -> FeatureLevel? {
@@ -87,7 +102,7 @@ package enum SupportedFeatures {
 
     package static func problem(with feature: FeatureLevel) -> String {
         let state = "the cluster is at \(feature.name) \(feature.level)"
-        guard let range = all.first(where: { $0.name == feature.name }) else {
+        guard let range = all(withArchives: true).first(where: { $0.name == feature.name }) else {
             return "\(state), which Apus does not serve"
         }
         return "\(state), and Apus supports \(range.minimum) to \(range.maximum)"
@@ -95,7 +110,7 @@ package enum SupportedFeatures {
 
     /// For a level that is too high.
     package static func remedy(for feature: FeatureLevel) -> String {
-        let highest = all.first { $0.name == feature.name }?.maximum ?? 0
+        let highest = all(withArchives: true).first { $0.name == feature.name }?.maximum ?? 0
         return "Lower it with 'apus feature downgrade \(feature.name)=\(highest)'"
     }
 }

@@ -6,7 +6,7 @@ package import ApusWireProtocol
 package struct MetadataChanges: Equatable, Sendable {
     package enum TopicChange: Sendable {
         case made
-        /// Its partitions or its settings are not the same.
+        /// Its partitions, its archive or its settings are not the same.
         case changed
         case removed
     }
@@ -58,6 +58,8 @@ package struct MetadataChanges: Equatable, Sendable {
         case .removeTopic(let record): noteRemoval(of: record.topicId)
         case .partition(let record): noteChange(of: record.topicId)
         case .partitionChange(let record): noteChange(of: record.topicId)
+        case .topicArchive(let record): noteChange(of: record.topicId)
+        case .archiveHead(let record): noteChange(of: record.topicId)
         case .config(let record):
             switch ConfigResourceType(rawValue: record.resourceType) {
             case .topic:

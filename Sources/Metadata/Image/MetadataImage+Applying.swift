@@ -59,6 +59,13 @@ extension MetadataImage {
         case .featureLevel(let record):
             // Level 0 means that the feature is off, which is the same as never named.
             features[record.name] = record.featureLevel == 0 ? nil : record.featureLevel
+            if record.name == SupportedFeatures.archives.name, record.featureLevel == 0 {
+                archives = ClusterArchives()
+            }
+        case .archiveFolder(let record): try apply(record)
+        case .topicArchive(let record): try apply(record)
+        case .archiveHead(let record): try apply(record)
+        case .droppedArchive(let record): apply(record)
         case .producerIds(let record): try apply(record)
         case .clearElr(let record): try apply(record)
         case .beginTransaction, .endTransaction, .abortTransaction:
@@ -103,6 +110,7 @@ extension MetadataImage {
         guard let topic = topics[record.topicId] else {
             throw InvalidRecord(.unknownTopic(record.topicId))
         }
+        dropArchive(of: topic)
         topics[topic.id] = nil
         topicIDs[topic.name] = nil
         configurations[ConfigResource(.topic, topic.name)] = nil

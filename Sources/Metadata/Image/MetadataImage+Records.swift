@@ -20,8 +20,10 @@ extension MetadataImage {
             try body(.registerBroker(broker.record(withDirectories: hasDirectories)))
         }
         for controller in controllers.values { try body(.registerController(controller.record)) }
+        for record in archiveRecords { try body(record) }
         for topic in topicsByName {
             try body(.topic(.with { ($0.name, $0.topicId) = (topic.name, topic.id) }))
+            for record in topic.archiveRecords { try body(record) }
             for partition in topic.partitions {
                 try body(
                     .partition(partition.record(of: topic.id, withDirectories: hasDirectories)))

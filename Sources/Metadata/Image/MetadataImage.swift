@@ -54,6 +54,7 @@ package struct MetadataImage: Equatable, Sendable {
     package internal(set) var accessRules = AccessRules()
     /// How much clients may do.
     package internal(set) var clientQuotas = ClientQuotas()
+    var archives = ClusterArchives()
     /// Records that go into a snapshot as they came.
     var retained = SharedMap<RetainedKey, RetainedRecord>()
 

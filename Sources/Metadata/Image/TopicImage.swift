@@ -7,6 +7,8 @@ package struct TopicImage: Equatable, Sendable {
     /// Ascending by index. Without gaps in any log a controller writes, but while a log is being
     /// read the records of a topic may come in any order.
     package private(set) var partitions: [PartitionImage] = []
+    /// nil unless the topic is tiered.
+    package internal(set) var archive: TopicArchive?
 
     package func has(_ index: PartitionIndex) -> Bool { position(of: index) != nil }
 

@@ -87,6 +87,7 @@ extension APIKey {
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let findCluster = APIKey(rawValue: 120)
+    package static let alterArchives = APIKey(rawValue: 121)
     package static let alterArchiveFolder = APIKey(rawValue: 122)
     package static let manageArchive = APIKey(rawValue: 123)
     package static let keeperTask = APIKey(rawValue: 124)
@@ -356,6 +357,9 @@ extension APIDescription {
             listeners: [.broker]),
         APIDescription(
             FindClusterRequest.self, name: "FindCluster",
+            listeners: [.controller]),
+        APIDescription(
+            AlterArchivesRequest.self, name: "AlterArchives",
             listeners: [.controller]),
         APIDescription(
             AlterArchiveFolderRequest.self, name: "AlterArchiveFolder",

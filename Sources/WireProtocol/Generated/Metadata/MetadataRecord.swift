@@ -32,6 +32,10 @@ package enum MetadataRecord: Sendable {
     case removeDelegationToken(RemoveDelegationTokenRecord)
     case registerController(RegisterControllerRecord)
     case clearElr(ClearElrRecord)
+    case archiveFolder(ArchiveFolderRecord)
+    case topicArchive(TopicArchiveRecord)
+    case archiveHead(ArchiveHeadRecord)
+    case droppedArchive(DroppedArchiveRecord)
 
     /// The record's own structure.
     package var body: any MetadataRecordBody {
@@ -62,6 +66,10 @@ package enum MetadataRecord: Sendable {
         case .removeDelegationToken(let body): body
         case .registerController(let body): body
         case .clearElr(let body): body
+        case .archiveFolder(let body): body
+        case .topicArchive(let body): body
+        case .archiveHead(let body): body
+        case .droppedArchive(let body): body
         }
     }
 
@@ -108,6 +116,10 @@ package enum MetadataRecord: Sendable {
         case 27: self = .registerController(
             try RegisterControllerRecord(from: &reader, version: version))
         case 28: self = .clearElr(try ClearElrRecord(from: &reader, version: version))
+        case 120: self = .archiveFolder(try ArchiveFolderRecord(from: &reader, version: version))
+        case 121: self = .topicArchive(try TopicArchiveRecord(from: &reader, version: version))
+        case 122: self = .archiveHead(try ArchiveHeadRecord(from: &reader, version: version))
+        case 123: self = .droppedArchive(try DroppedArchiveRecord(from: &reader, version: version))
         default: return nil
         }
     }
