@@ -82,6 +82,8 @@ package struct BrokerConfiguration: Sendable {
 
     package let cleaner: CleanerConfiguration
     package let replicas: ReplicaConfiguration
+    /// nil without a bucket.
+    package let archive: ArchiveConfiguration?
     /// What holds for a topic without settings of its own.
     package let topicDefaults: TopicConfiguration
 
@@ -143,6 +145,7 @@ package struct BrokerConfiguration: Sendable {
 
         cleaner = CleanerConfiguration(values)
         replicas = ReplicaConfiguration(values)
+        archive = ArchiveConfiguration(values)
         topicDefaults = TopicConfiguration(overrides: [:], layers: layers)
     }
 

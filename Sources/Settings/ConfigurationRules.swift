@@ -10,11 +10,7 @@ package enum ConfigurationRules {
             let names = ConfigurationKey.topicKeys.filter { !$0.isInternal }.map(\.name)
             return "there is no topic setting called \(name)" + didYouMean(name, among: names)
         }
-        if let problem = key.problem(with: value) { return "\(name)=\(value) \(problem)" }
-        if name == "remote.storage.enable", ConfigurationText.boolean(value) == true {
-            return "remote.storage.enable=true is not supported: there is no tiered storage"
-        }
-        return nil
+        return key.problem(with: value).map { "\(name)=\(value) \($0)" }
     }
 
     /// All settings that a topic would have, each and together.
@@ -29,6 +25,29 @@ package enum ConfigurationRules {
         let (least, most) = (topic.minCompactionLagMilliseconds, topic.maxCompactionLagMilliseconds)
         if least > most {
             return "min.compaction.lag.ms=\(least) is more than max.compaction.lag.ms=\(most)"
+        }
+        return nil
+    }
+
+    /// What keeps a topic with these settings from being tiered, if it asks for that.
+    package static func validateTiering(
+        overrides: [String: String], layers: @autoclosure () -> ConfigurationLayers
+    ) -> String? {
+        guard overrides["remote.storage.enable"].flatMap(ConfigurationText.boolean) == true else {
+            return nil
+        }
+        let topic = TopicConfiguration(overrides: overrides, layers: layers())
+        if topic.compacts {
+            return "a tiered topic cannot be compacted. To turn tiered storage off, which deletes "
+                + "the records that are only in the bucket, set remote.storage.enable=false and "
+                + "remote.log.delete.on.disable=true"
+        }
+        // A larger default of the broker does no harm: the total retention comes first.
+        for (name, local, total) in [
+            ("retention.ms", topic.localRetentionMilliseconds, topic.retentionMilliseconds),
+            ("retention.bytes", topic.localRetentionBytes, topic.retentionBytes),
+        ] where overrides["local.\(name)"] != nil && total >= 0 && (local < 0 || local > total) {
+            return "local.\(name)=\(local) exceeds \(name)=\(total)"
         }
         return nil
     }

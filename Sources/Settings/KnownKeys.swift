@@ -68,7 +68,6 @@ package enum KnownKeys {
 
     private static let changeable: Set<String> = [
         "follower.fetch.last.tiered.offset.enable", "group.coordinator.cached.buffer.max.bytes",
-        "log.local.retention.bytes", "log.local.retention.ms",
         "num.io.threads", "num.replica.fetchers", "metric.reporters", "principal.builder.class",
         "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
         "remote.log.index.file.cache.total.size.bytes", "remote.log.reader.threads",
@@ -99,7 +98,9 @@ package enum KnownKeys {
             ], "checks of tokens in Java classes cannot be enforced"
         ),
         "client.quota.callback.class": ([], "quota callbacks in Java classes cannot be run"),
-        "remote.log.storage.system.enable": (["false"], "tiered storage is not supported"),
+        "remote.log.storage.system.enable": (
+            ["false"], "tiered storage takes no Java plugin here: set remote.storage.url instead"
+        ),
         "control.plane.listener.name": ([], "it needs zookeeper.connect"),
     ]
 
@@ -127,7 +128,7 @@ package enum KnownKeys {
         "inter.broker.protocol.version", "internal.metadata.delete.delay.millis",
         "internal.metadata.max.batch.size.in.bytes", "kafka.metrics.polling.interval.secs",
         "kafka.metrics.reporters", "leader.imbalance.per.broker.percentage",
-        "log.dir.failure.timeout.ms", "log.local.retention.bytes", "log.local.retention.ms",
+        "log.dir.failure.timeout.ms",
         "log.message.downconversion.enable", "log.message.format.version",
         "log.message.timestamp.difference.max.ms", "metric.reporters", "metrics.num.samples",
         "metrics.recording.level", "metrics.sample.window.ms", "num.io.threads",
@@ -181,6 +182,7 @@ extension ConfigurationKey {
     var toleratesBadValue: Bool {
         name.hasPrefix("group.share.") || name.hasPrefix("share.coordinator.")
             || name.hasPrefix("group.streams.")
+            || name.hasPrefix("log.local.") || name.hasPrefix("remote.log.manager.")
             || name == "replica.alter.log.dirs.io.max.bytes.per.second"
     }
 }

@@ -29,6 +29,11 @@ package struct TopicConfiguration: Sendable, Equatable {
     package let retentionBytes: Int64
     /// Negative: no limit.
     package let retentionMilliseconds: Int64
+    /// Of archived segments on the broker's disk. Negative: no limit.
+    package let localRetentionBytes: Int64
+    package let localRetentionMilliseconds: Int64
+    /// A tiered topic neither uploads nor evicts.
+    package let isCopyDisabled: Bool
     /// Whether old segments are deleted.
     package let deletes: Bool
     /// Whether the topic is compacted; such a topic takes no record without a key.
@@ -76,6 +81,13 @@ package struct TopicConfiguration: Sendable, Equatable {
         acknowledgesAfterFlush = values.bool("acknowledge.after.flush")
         retentionBytes = values.int64("retention.bytes")
         retentionMilliseconds = values.int64("retention.ms")
+        func local(_ name: String) -> Int64 {
+            let own = values.int64("local.\(name)")
+            return own == -2 ? values.int64(name) : own
+        }
+        localRetentionBytes = local("retention.bytes")
+        localRetentionMilliseconds = local("retention.ms")
+        isCopyDisabled = values.bool("remote.log.copy.disable")
         let policy = values.list("cleanup.policy")
         deletes = policy.contains("delete")
         compacts = policy.contains("compact")

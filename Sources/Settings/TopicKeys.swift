@@ -1,7 +1,5 @@
 internal import ApusPrimitives
 
-private let tiering = ConfigurationKey.Effect.none("tiered storage is not supported")
-
 extension ConfigurationKey {
     /// Every broker setting that the server knows, by group.
     static let brokerGroups: [(title: String, keys: [ConfigurationKey])] = [
@@ -22,6 +20,7 @@ extension ConfigurationKey {
         ("Transactions", transactionKeys),
         ("Segments and sizes", logSegmentKeys),
         ("Retention", logRetentionKeys),
+        ("Tiered storage", archiveKeys),
         ("Compaction", logCleanerKeys),
         ("Flushing and checkpoints", logFlushKeys),
         ("Records and acknowledgement", logRecordKeys),
@@ -33,7 +32,8 @@ extension ConfigurationKey {
 
     /// Every topic setting, sorted by name.
     package static let topicKeys: [ConfigurationKey] =
-        (storageTopicKeys + recordTopicKeys + compactionTopicKeys + laterTopicKeys)
+        (storageTopicKeys + recordTopicKeys + compactionTopicKeys + throttleTopicKeys
+        + tieringTopicKeys)
         .sorted { $0.name < $1.name }
 
     // Not from `brokerKeys`: each start reads settings, and needs none of them sorted.
@@ -237,8 +237,7 @@ extension ConfigurationKey {
             "The fraction of a log that must be dirty before it is compacted."),
     ]
 
-    /// Kept for their time: nothing acts on these yet.
-    private static let laterTopicKeys: [ConfigurationKey] = [
+    private static let throttleTopicKeys: [ConfigurationKey] = [
         .init(
             "leader.replication.throttled.replicas", .list, default: "", limit: .replicas, .medium,
             update: .clusterWide,
@@ -254,27 +253,28 @@ extension ConfigurationKey {
             Replicas that fetch no faster than their broker's follower.replication.throttled.rate, as \
             partition:broker, or *.
             """),
+    ]
+
+    private static let tieringTopicKeys: [ConfigurationKey] = [
         .init(
             "remote.storage.enable", .boolean, default: "false", .medium, update: .clusterWide,
-            effect: tiering, "Whether old segments move to remote storage; only false is accepted."),
+            """
+            Whether records are archived in the bucket of remote.storage.url. Where brokers have \
+            one, new topics get true unless they are internal or compacted.
+            """),
         .init(
             "remote.log.copy.disable", .boolean, default: "false", .medium, update: .clusterWide,
-            effect: tiering, "Whether copying to remote storage is suspended."),
+            "Whether uploads and eviction are suspended. The archive stays readable."),
         .init(
             "remote.log.delete.on.disable", .boolean, default: "false", .medium,
             update: .clusterWide,
-            effect: tiering,
-            "Whether turning remote storage off deletes what is there."),
-        .init(
-            "local.retention.ms", .long, default: "-2", limit: .atLeast(-2), .medium,
-            update: .clusterWide,
-            effect: tiering,
-            "The age at which local copies of remote segments are deleted; -2 means retention.ms."),
-        .init(
-            "local.retention.bytes", .long, default: "-2", limit: .atLeast(-2), .medium,
-            update: .clusterWide,
-            effect: tiering,
-            "The size at which local copies of remote segments are deleted; -2 means retention.bytes."
+            "Must be true to turn tiered storage off, which deletes the topic's archive."),
+        topic(
+            "local.retention.ms", from: "log.local.retention.ms",
+            "The age at which archived segments leave the broker's disk; -2 means retention.ms."),
+        topic(
+            "local.retention.bytes", from: "log.local.retention.bytes",
+            "The size above which archived segments leave the broker's disk; -2 means retention.bytes."
         ),
     ]
 }

@@ -119,6 +119,8 @@ internal import Testing
     @Test("share.version 2 and dead letters are in the way back")
     func back() {
         #expect(survey(["share.version": 1]).findingsForKafka.map(\.severity) == [.note])
+        let tiered = survey(["apus.archive.version": 1]).findingsForKafka
+        #expect(tiered.map(\.severity) == [.blocker, .note])
         var survey = survey(["metadata.version": 30, "share.version": 2])
         let setting = Given(name: "errors.deadletterqueue.topic.name", value: "dlq.jobs")
         survey.groups = [.init(id: "a", type: "share", settings: [setting])]

@@ -225,7 +225,7 @@ struct TopicConfigurationTests {
             ("retention.ms", "-2", "at least -1"),
             ("segment.bytes", "1024", "at least 1048576"),
             ("cleanup.policy", "delete,burn", "any of compact, delete"),
-            ("remote.storage.enable", "true", "there is no tiered storage"),
+            ("remote.storage.enable", "yes", "neither true nor false"),
             ("min.insync.replicas", "many", "is not a whole number"),
         ])
     func validation(name: String, value: String, reason: String) {

@@ -23,6 +23,14 @@ extension MigrationSurvey {
                     "Lower it with 'apus feature downgrade share.version=1', then wait until every node "
                         + "has written a metadata snapshot."))
         }
+        let archives = SupportedFeatures.archives.name
+        if level(of: archives) > 0 {
+            findings.append(
+                .blocker(
+                    .feature, "the cluster uses tiered storage, and Kafka cannot read its archives",
+                    "Turn it off for every topic, run 'apus feature downgrade \(archives)=0', then "
+                        + "wait until every node has written a metadata snapshot."))
+        }
         let version = MetadataVersion(rawValue: level(of: MetadataVersion.featureName))
         findings.append(
             .note(
@@ -126,16 +134,20 @@ extension MigrationSurvey {
     }
 
     private static func finding(aboutTopic setting: Given) -> MigrationFinding? {
+        if setting.name == "remote.storage.enable",
+            setting.value.flatMap(ConfigurationText.boolean) == true
+        {
+            return .blocker(
+                .topic, "remote.storage.enable=true: Apus cannot read Kafka's remote segments",
+                "Copy the topic with 'apus copy', then delete it.")
+        }
         guard let problem = ConfigurationRules.validateTopic(setting.name, setting.value ?? "")
         else { return nil }
         if ConfigurationKey.topic(setting.name) == nil {
             return .note(.topic, problem, "Apus ignores it. Remove it with 'apus config unset'.")
         }
         return .blocker(
-            .topic, problem,
-            setting.name == "remote.storage.enable"
-                ? "Apus cannot read the remote segments. Copy the topic with 'apus copy', then delete it."
-                : "Apus would use its default instead. Change it with 'apus config set'.")
+            .topic, problem, "Apus would use its default instead. Change it with 'apus config set'.")
     }
 
     // MARK: Stopping one node at a time
