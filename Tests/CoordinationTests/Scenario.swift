@@ -244,7 +244,7 @@ struct Scenario {
         }
         request.resources = [resource]
         request.validateOnly = validateOnly
-        return commit(machine.incrementalAlterConfigs(request)).responses[0].errorCode
+        return commit(machine.incrementalAlterConfigs(request, context)).responses[0].errorCode
     }
 
     /// Replaces all settings, the old way.
@@ -261,7 +261,7 @@ struct Scenario {
             return config
         }
         request.resources = [resource]
-        return commit(machine.alterConfigs(request)).responses[0].errorCode
+        return commit(machine.alterConfigs(request, context)).responses[0].errorCode
     }
 
     @discardableResult

@@ -217,7 +217,7 @@ import Testing
         var resource = AlterConfigsRequest.AlterConfigsResource()
         resource.resourceType = Self.broker
         request.resources = [resource, resource]
-        let response = cluster.commit(cluster.machine.alterConfigs(request))
+        let response = cluster.commit(cluster.machine.alterConfigs(request, cluster.context))
         #expect(response.responses.map(\.errorCode) == [42])
     }
 

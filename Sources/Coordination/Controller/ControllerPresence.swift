@@ -22,7 +22,8 @@ package final class ControllerPresence: Sendable {
     /// - Parameter endpoints: where other nodes reach this controller.
     package init(
         of node: BrokerID, at endpoints: [QuorumVoter.Endpoint],
-        securityProtocol: (_ listener: String) -> SecurityProtocol, feed: MetadataFeed,
+        securityProtocol: (_ listener: String) -> SecurityProtocol, features: [FeatureRange],
+        feed: MetadataFeed,
         channel: ControllerChannel, loop: any EventLoop, random: any RandomSource
     ) {
         var request = ControllerRegistrationRequest()
@@ -33,7 +34,7 @@ package final class ControllerPresence: Sendable {
             listener.port = endpoint.port
             listener.securityProtocol = securityProtocol(endpoint.name).rawValue
         }
-        request.features = SupportedFeatures.all.map { .init($0) }
+        request.features = features.map { .init($0) }
         self.request = request
         self.feed = feed
         self.channel = channel

@@ -61,6 +61,12 @@ extension AlterPartitionRequest: NodeControllerRequest {
     }
 }
 
+extension AlterArchivesRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterArchivesResponse> { machine.alterArchives(self) }
+}
+
 extension ControllerRegistrationRequest: NodeControllerRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin
@@ -75,6 +81,7 @@ extension BrokerHeartbeatResponse: CodedResponse {}
 extension AllocateProducerIdsResponse: CodedResponse {}
 extension AssignReplicasToDirsResponse: CodedResponse {}
 extension AlterPartitionResponse: CodedResponse {}
+extension AlterArchivesResponse: CodedResponse {}
 extension ControllerRegistrationResponse: CodedResponse {}
 
 extension ControllerRequest where Response: CodedResponse {

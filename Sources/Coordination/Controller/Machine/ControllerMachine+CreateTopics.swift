@@ -53,7 +53,8 @@ extension ControllerMachine {
                 response.topics += error.each(of: [topic]) { $0.name = $1.name }
             }
         }
-        return Decision(response, records: request.validateOnly ? [] : records)
+        return Decision(
+            response, records: request.validateOnly ? [] : enablingArchives(for: records, context))
     }
 
     /// What a request leaves open of a coordinators' topic is as if a broker had created it. With the
@@ -168,7 +169,7 @@ extension ControllerMachine {
         _ topic: CreateTopicsRequest.CreatableTopic, _ context: DecisionContext,
         _ forwarding: Forwarding?
     ) throws(Refusal) -> TopicPlan {
-        let overrides = try checkedSettings(of: topic)
+        let overrides = try withTieringDefault(checkedSettings(of: topic), of: topic.name, context)
         let assignments =
             topic.assignments.isEmpty
             ? try placement(of: topic, context) : try checkedAssignments(of: topic)
@@ -181,6 +182,9 @@ extension ControllerMachine {
         // Settings stand before partitions, so that a broker that opens a partition knows them.
         records += overrides.settings.map {
             settingRecord($0.name, $0.value, of: ConfigResource(.topic, topic.name))
+        }
+        if let tiering = try tieringRecord(of: topic.name, id, with: overrides, context) {
+            records.append(tiering)
         }
         records += try partitionRecords(of: id, from: 0, on: assignments)
         return TopicPlan(

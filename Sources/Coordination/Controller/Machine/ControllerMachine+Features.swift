@@ -40,6 +40,9 @@ extension ControllerMachine {
                 if name == SupportedFeatures.shares.name, self.level(of: name) == 0 {
                     try checkShareStateTopic()
                 }
+                if name == SupportedFeatures.archives.name, level == 0 {
+                    try checkNoTopicIsTiered()
+                }
                 records.append(.featureLevel(.init(.init(name: name, level: level))))
                 if name == MetadataImage.eligibleLeadersFeature, level == 0 {
                     records += recordsOfLastInSync

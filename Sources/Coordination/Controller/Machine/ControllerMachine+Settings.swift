@@ -6,12 +6,12 @@ package import ApusWireProtocol
 extension ControllerMachine {
     /// Changes single settings and leaves the others (KIP-339).
     package func incrementalAlterConfigs(
-        _ request: IncrementalAlterConfigsRequest
+        _ request: IncrementalAlterConfigsRequest, _ context: DecisionContext
     ) -> Decision<IncrementalAlterConfigsResponse> {
         let keys = request.resources.map {
             ResourceKey(type: $0.resourceType, name: $0.resourceName.exact)
         }
-        let (outcomes, records) = alter(keys) { resource, position throws(Refusal) in
+        let (outcomes, records) = alter(keys, context) { resource, position throws(Refusal) in
             try settingChanges(request.resources[position].configs, of: resource)
         }
         var response = IncrementalAlterConfigsResponse()
@@ -20,11 +20,13 @@ extension ControllerMachine {
     }
 
     /// Replaces all settings of each resource by those given, the old way.
-    package func alterConfigs(_ request: AlterConfigsRequest) -> Decision<AlterConfigsResponse> {
+    package func alterConfigs(
+        _ request: AlterConfigsRequest, _ context: DecisionContext
+    ) -> Decision<AlterConfigsResponse> {
         let keys = request.resources.map {
             ResourceKey(type: $0.resourceType, name: $0.resourceName.exact)
         }
-        let (outcomes, records) = alter(keys) { resource, position throws(Refusal) in
+        let (outcomes, records) = alter(keys, context) { resource, position throws(Refusal) in
             try replacements(request.resources[position].configs, of: resource)
         }
         var response = AlterConfigsResponse()
@@ -46,7 +48,7 @@ extension ControllerMachine {
 
     /// What both requests have in common: one outcome a resource, in the request's order.
     private func alter(
-        _ keys: [ResourceKey],
+        _ keys: [ResourceKey], _ context: DecisionContext,
         changes: (ConfigResource, _ position: Int) throws(Refusal) -> [Change]
     ) -> (outcomes: [(ResourceKey, Refusal?)], records: [MetadataRecord]) {
         let duplicates = repeated(in: keys)
@@ -60,7 +62,8 @@ extension ControllerMachine {
                         .invalidRequest, "The resource occurs more than once in the request.")
                 }
                 let resource = try existingResource(key)
-                let added = try self.records(for: changes(resource, position), of: resource)
+                let added = try self.records(
+                    for: changes(resource, position), of: resource, context)
                 guard records.count + added.count <= Self.recordLimit else {
                     throw Refusal(
                         .policyViolation,
@@ -72,7 +75,7 @@ extension ControllerMachine {
                 outcomes.append((key, error))
             }
         }
-        return (outcomes, records)
+        return (outcomes, enablingArchives(for: records, context))
     }
 
     private func existingResource(_ key: ResourceKey) throws(Refusal) -> ConfigResource {
@@ -167,7 +170,9 @@ extension ControllerMachine {
             }
             changes.append(Change(name: config.name, value: value))
         }
-        let kept = configs.map(\.name).exactSet
+        // Topics are tiered by default, and a tool that does not know that must not turn it off.
+        let isTiered = resource.type == .topic && image.topic(named: resource.name)?.archive != nil
+        let kept = (configs.map(\.name) + (isTiered ? [Self.tieringSetting] : [])).exactSet
         for setting in image.configuration(of: resource).settings
         where !kept.contains(setting.name) {
             changes.append(Change(name: setting.name, value: nil))
@@ -183,7 +188,7 @@ extension ControllerMachine {
 
     /// Checks the changes one by one and what comes out of them together.
     private func records(
-        for changes: [Change], of resource: ConfigResource
+        for changes: [Change], of resource: ConfigResource, _ context: DecisionContext
     ) throws(Refusal) -> [MetadataRecord] {
         let before = image.configuration(of: resource)
         var after = before
@@ -200,6 +205,11 @@ extension ControllerMachine {
         }
         if let problem = schema.problem(with: after, on: resource, in: image) {
             throw Refusal(invalidSettingOf: resource.type, problem)
+        }
+        if resource.type == .topic, let id = image.topicIDs[resource.name],
+            let tiering = try tieringRecord(of: resource.name, id, with: after, context)
+        {
+            records.append(tiering)
         }
         return try records + eligibilityRecords(for: records, of: resource)
     }
