@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 package import ApusRecordFormat
 
 /// A topic's settings for its logs. The names and defaults are Kafka 4's.
@@ -62,7 +62,7 @@ package struct LogConfiguration: Sendable, Equatable {
     }
 
     /// Retention deletes records older than this; nil if age does not count.
-    func oldestKept(at now: Timestamp) -> Timestamp? {
+    package func oldestKept(at now: Timestamp) -> Timestamp? {
         if retentionMilliseconds < 0 || !cleanup.contains(.delete) { return nil }
         let (oldest, overflow) = now.rawValue.subtractingReportingOverflow(retentionMilliseconds)
         return overflow ? nil : Timestamp(oldest)

@@ -47,6 +47,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     case cleaningAbandoned(String)
     /// The background queue is full, so the log was not synced. Its records may not be on disk.
     case syncRefused(TopicPartition)
+    /// The log lacks archived records, and cannot lead until it has installed the archive.
+    case awaitsArchive(TopicPartition)
     /// A topic name that cannot be a directory's.
     case invalidTopicName(String)
 
@@ -93,6 +95,7 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
         case .cleaningAbandoned(let reason): "cleaning aborted: \(reason)"
         case .syncRefused(let partition):
             "cannot sync log \(partition): the background queue is full"
+        case .awaitsArchive(let partition): "log \(partition) waits to install its archive"
         case .invalidTopicName(let name): "topic name \"\(name)\" cannot name a directory"
         }
     }

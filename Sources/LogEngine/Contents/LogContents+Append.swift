@@ -30,7 +30,7 @@ extension LogContents {
                 firstOffset: duplicate.firstOffset, lastOffset: duplicate.lastOffset,
                 logAppendTime: configuration.timestampType == .logAppendTime
                     ? duplicate.timestamp : .none,
-                logStartOffset: startOffset, duplicate: true)
+                logStartOffset: earliestOffset, duplicate: true)
         }
         let logAppendTime = configuration.timestampType == .logAppendTime ? now : nil
         if let logAppendTime { summary.maxTimestamp = logAppendTime }
@@ -45,7 +45,7 @@ extension LogContents {
         checkEnd()
         return AppendResult(
             firstOffset: first, lastOffset: summary.lastOffset,
-            logAppendTime: logAppendTime ?? .none, logStartOffset: startOffset, duplicate: false)
+            logAppendTime: logAppendTime ?? .none, logStartOffset: earliestOffset, duplicate: false)
     }
 
     /// Appends batches that already have their offsets and epochs.

@@ -65,7 +65,7 @@ extension LogContents {
 
     private func slice(_ offset: Offset, region: FileRegion?, isTruncated: Bool) -> LogSlice {
         LogSlice(
-            region: region, startOffset: offset, logStartOffset: startOffset,
+            region: region, startOffset: offset, logStartOffset: earliestOffset,
             logEndOffset: endOffset, lastStableOffset: lastStableOffset,
             isTruncatedByLimit: isTruncated)
     }

@@ -18,7 +18,8 @@ extension LogContents {
             .info,
             "log \(partition) starts at \(max(startOffset, start)) now: "
                 + "\(deletable) segments deleted")
-        try advanceStart(to: start)
+        // An interrupted eviction may have left segments below the start. The archive still has theirs.
+        if start > startOffset { try advanceStart(to: start) }
         return deletable
     }
 
@@ -27,7 +28,7 @@ extension LogContents {
     ///
     /// On a full disk it skips the steps that need space. The old segment gets no more index entries,
     /// and the producer snapshot stays an empty file until `writeOwedSnapshot`.
-    private mutating func rollForDeletion(
+    mutating func rollForDeletion(
         now: Timestamp, _ configuration: LogConfiguration
     ) throws(LogError) -> Bool {
         let isRolled = try succeedsIfRoom { () throws(LogError) in
@@ -171,8 +172,9 @@ extension LogContents {
         guard offset <= endOffset else {
             throw .offsetOutOfRange(requested: offset, start: startOffset, end: endOffset)
         }
-        guard offset > startOffset else { return }
-        startOffset = offset
+        guard offset > earliestOffset else { return }
+        startOffset = max(startOffset, offset)
+        if offset > archiveStart { archive?.start = offset }
         epochs.truncate(toStart: offset)
     }
 }

@@ -19,6 +19,12 @@ struct LogContents: Sendable {
     let directory: String
     var segments: [Segment]
     var startOffset: Offset
+    /// Set if the log continues an archive.
+    var archive: ArchiveLink? {
+        didSet { archiveStart = archive?.start ?? Offset(.max) }
+    }
+    /// A copy, so that appends and reads need not look at `archive`.
+    var archiveStart = Offset(.max)
     var endOffset: Offset
     var recoveryPoint: Offset
     /// Records below it are replicated. nil means the log end offset, for a log without replicas.
@@ -80,6 +86,9 @@ struct LogContents: Sendable {
         recoveryPoint == endOffset && recoveryCeiling == nil && !epochs.isDirty(logEnd: endOffset)
             && !hasUnsyncedNames && unsyncedSnapshots.isEmpty
     }
+
+    /// See `Log.earliestOffset`.
+    @inline(__always) var earliestOffset: Offset { min(archiveStart, startOffset) }
 
     var files: any FileSystem { context.files }
     var activeIndex: Int { segments.count - 1 }

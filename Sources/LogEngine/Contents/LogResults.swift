@@ -28,7 +28,7 @@ package enum FlushDuty: Sendable {
 
 /// How much a log holds.
 package struct LogExtent: Sendable, Equatable {
-    package let startOffset: Offset
+    package var startOffset: Offset
     package let endOffset: Offset
     package let segmentCount: Int
     /// The size of the `.log` files.

@@ -71,6 +71,16 @@ extension LogSlice {
             isTruncatedByLimit: count > 0, trust: trust)
     }
 
+    /// Archived batches from `offset` on, which have been checked, with this slice's bounds of the log.
+    package func holding(_ batches: Bytes, from offset: Offset, hasMore: Bool) -> LogSlice {
+        let region = FileRegion(file: HeldBytes(batches), position: 0, count: batches.count)
+        return LogSlice(
+            region: batches.isEmpty ? nil : region, startOffset: offset,
+            logStartOffset: logStartOffset, logEndOffset: logEndOffset,
+            lastStableOffset: lastStableOffset, isTruncatedByLimit: hasMore,
+            trust: SliceTrust(byteCount: batches.count))
+    }
+
     /// The same, with another log start offset.
     package func claimingStart(_ start: Offset) -> LogSlice {
         LogSlice(

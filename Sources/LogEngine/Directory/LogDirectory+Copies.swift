@@ -29,8 +29,8 @@ extension LogDirectory {
     /// - Parameter source: the original log. It must not change meanwhile.
     /// - Throws: `logExists` if the directory has a log of that partition.
     package func adopt(_ copy: Log, of source: Log) throws(LogError) -> Log {
-        let (start, epochs) = try source.withContents { (contents, _) throws(LogError) in
-            (contents.startOffset, contents.epochs)
+        let (start, epochs, archive) = try source.withContents { (contents, _) throws(LogError) in
+            (contents.startOffset, contents.epochs, contents.archive?.stored)
         }
         // The copy would pass for whole.
         if let gap = source.gaps.first {
@@ -40,6 +40,7 @@ extension LogDirectory {
         try copy.withContents { (contents, _) throws(LogError) in
             contents.epochs.replace(with: epochs)
         }
+        if let archive { try copy.restructure { () throws(LogError) in try copy.store(archive) } }
         copy.endAppends()
         try copy.prepareToClose()
         if let failure = Log.flush([copy]).first { throw failure.error }
@@ -70,7 +71,8 @@ extension LogDirectory {
                 configuration: copy.configuration, isClaimed: true, context: context,
                 checkpoints: checkpoints, commits: commits)
             log.highWatermark = plan.highWatermark
-            log.state.withLock { $0.epochBefore = epochs.entries.last }
+            let note = source.state.withLock { $0.archiveNote }
+            log.state.withLock { ($0.epochBefore, $0.archiveNote) = (epochs.entries.last, note) }
             state.withLock { $0.logs[partition] = log }
             return log
         }

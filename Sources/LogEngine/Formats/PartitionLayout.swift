@@ -41,6 +41,9 @@ package struct PartitionLayout: Sendable {
     package private(set) var hasEpochs = false
     package private(set) var hasMetadata = false
     package private(set) var hasQuorumState = false
+    package private(set) var hasArchiveFile = false
+    /// The file of an install that recovery finishes. It then removes all segments.
+    package private(set) var stagedInstall: String?
 
     package init(_ directory: String, files: any FileSystem) throws(FileError) {
         self.directory = directory
@@ -74,6 +77,8 @@ package struct PartitionLayout: Sendable {
         case LeaderEpochCheckpoint.fileName: hasEpochs = true
         case PartitionMetadata.fileName: hasMetadata = true
         case "quorum-state": hasQuorumState = true
+        case ArchiveFile.fileName: hasArchiveFile = true
+        case _ where StagedInstall.end(ofFile: name) != nil: stagedInstall = name
         default: if name.hasSuffix(".checkpoint") { metadataSnapshots.append(name) }
         }
     }

@@ -24,13 +24,16 @@ extension Log {
         }
     }
 
-    /// Where the log would start after `applyRetention`; nil if the start would not move. Blocks.
-    private func startAfterRetention(now: Timestamp, byAge: Bool) throws(LogError) -> Offset? {
+    /// Where the log would start after `applyRetention` with these settings; nil if the start would not move.
+    /// Blocks.
+    package func startAfterRetention(
+        _ configuration: LogConfiguration, now: Timestamp, byAge: Bool
+    ) throws(LogError) -> Offset? {
         try restructure { () throws(LogError) in
             if byAge, let oldest = configuration.oldestKept(at: now) {
                 try checkTimes(olderThan: oldest, from: .zero)
             }
-            return try withContents { (contents, configuration) throws(LogError) -> Offset? in
+            return try withContents { (contents, _) throws(LogError) -> Offset? in
                 let deletable = try contents.countDeletable(
                     now: now, byAge: byAge,
                     highWatermark: contents.highWatermark ?? contents.endOffset, configuration)
@@ -42,7 +45,7 @@ extension Log {
     }
 
     /// Deletes segments below the log start offset, oldest first.
-    private func deleteOldest(_ count: Int) throws(LogError) {
+    func deleteOldest(_ count: Int) throws(LogError) {
         let (directory, delay, owesSnapshot, firstKept) = try withContents {
             (contents, configuration) throws(LogError) in
             (
@@ -94,10 +97,13 @@ extension Log {
     ) throws(LogError) -> (isTrimmed: Bool, isFlushDue: Bool) {
         if !isClaimed || isQuiet(at: now) { return (false, false) }
         let wasOpen = isOpen
-        if let willDelete, let start = try startAfterRetention(now: now, byAge: expiresByAge) {
+        if let willDelete,
+            let start = try startAfterRetention(configuration, now: now, byAge: expiresByAge)
+        {
             willDelete(self, start)
         }
         let deleted = try applyRetention(now: now, byAge: expiresByAge)
+        if state.withLock({ $0.contents?.archive != nil }) { try storeArchiveFile() }
         // Under `restructuring`, so that no segment appears in the middle of a truncation.
         let isFlushDue = try restructure { () throws(LogError) in
             try withContents { (contents, configuration) throws(LogError) in

@@ -37,8 +37,9 @@ extension Log {
         let (first, end) = (contents.segments[0].baseOffset, contents.endOffset)
         var found = LogLoss()
         var gaplessFrom = expected?.gaplessFrom ?? .zero
-        if let expected, expected.start < first, contents.startOffset == first {
-            found.start = expected.start..<first
+        let installed = contents.archive?.stored?.installedAt ?? .zero
+        if let expected, max(expected.start, installed) < first, contents.startOffset == first {
+            found.start = max(expected.start, installed)..<first
         }
         if expected?.fingerprint != contents.fingerprint {
             let gaps = try contents.gapsBetweenSegments(

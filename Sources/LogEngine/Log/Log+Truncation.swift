@@ -67,7 +67,7 @@ extension Log {
     /// Lowers the recovery point, the cleaner offset and the high watermark, in memory and in the
     /// checkpoints, and then truncates. No flush can raise the recovery point meanwhile, because after
     /// a crash the removed part must not count as flushed.
-    private func lowerCheckpoints(
+    func lowerCheckpoints(
         flushedUpTo point: Offset, end: Offset, before cut: () throws(LogError) -> Void
     ) throws(LogError) {
         try withContents { (contents, _) throws(LogError) in

@@ -63,6 +63,7 @@ package final class Log: Sendable {
         var wasJournaled = false
         /// The log end offset, if opening found it below the checkpoints. The first append lowers them.
         var shortenedEnd: Offset?
+        var archiveNote = ArchiveNote.unknown
 
         var highWatermark: Offset? {
             get { contents == nil ? highWatermarkBefore : contents?.highWatermark }
@@ -163,6 +164,7 @@ package final class Log: Sendable {
             do throws(LogError) {
                 var contents = try loader.load(isSynced: isSynced, scanned: scanned)
                 try compareWithInventory(&contents, isLeftByKafka: loader.wasLeftByKafka)
+                contents.apply(state.archiveNote)
                 if let begun = state.epochBefore.take(), begun.start == contents.endOffset {
                     contents.epochs.find(begun.epoch, from: begun.start)
                 }

@@ -22,7 +22,9 @@ extension LogLoader {
         // The epochs are synced before the records, so the checkpoint is right up to the recovery
         // point. Above it, the checkpoint may name epochs whose records were lost, so there the batches
         // decide.
-        let flushed = contents.epochs.entries.isEmpty ? .zero : plan.recoveryPoint
+        var flushed = contents.epochs.entries.isEmpty ? .zero : plan.recoveryPoint
+        // Eviction and install sync the epochs below the first segment, and not the recovery point.
+        if contents.archive != nil { flushed = max(flushed, contents.segments[0].baseOffset) }
         contents.epochs.truncate(toEnd: flushed)
         if first == contents.activeIndex, flushed == plan.recoveryPoint,
             try contents.segments[first].isComplete(

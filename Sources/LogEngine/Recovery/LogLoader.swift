@@ -64,7 +64,7 @@ struct LogLoader {
     mutating func load(
         isSynced: Bool, scanned: (Int) -> Void
     ) throws(LogError) -> LogContents {
-        let found = try PartitionFiles(in: directory, context)
+        let found = try listFiles()
         var contents = LogContents(
             context: context, partition: partition, directory: directory,
             segments: try segments(found), startOffset: plan.startOffset,
@@ -73,6 +73,7 @@ struct LogLoader {
             producers: ProducerTable(
                 limit: configuration.maximumProducers, memory: context.producerMemory))
         contents.snapshots = found.snapshots
+        if found.hasArchiveFile { contents.archive = try readArchiveFile().map(ArchiveLink.init) }
         var epochs = try readEpochs()
         if epochs?.latest ?? .none < context.inventory?[partition]?.epoch ?? .none { epochs = nil }
         contents.epochs = epochs ?? LeaderEpochs()
@@ -98,6 +99,25 @@ struct LogLoader {
         if highWatermark == nil { contents.highWatermark = nil }
         contents.checkAll()
         return contents
+    }
+
+    private func listFiles() throws(LogError) -> PartitionFiles {
+        let found = try PartitionFiles(in: directory, context)
+        guard let end = found.installEnd else { return found }
+        try StagedInstall(directory: directory, end: end).resume(context)
+        return try PartitionFiles(in: directory, context)
+    }
+
+    /// Returns nil if the file is damaged. The head and the manifest say the same.
+    private func readArchiveFile() throws(LogError) -> ArchiveFile? {
+        let path = directory + "/" + ArchiveFile.fileName
+        do throws(LogError) {
+            guard let bytes = try context.readSmallFile(path) else { return nil }
+            return try ArchiveFile.decode(bytes, file: path)
+        } catch .corrupt {
+            context.world.log(.warn, "\(path) is damaged, and will be written again")
+            return nil
+        }
     }
 
     /// Finds the end of a cleanly stopped log. Returns false if that is not its recovery point, which
@@ -209,7 +229,7 @@ struct LogLoader {
         contents.recoveryPoint = min(plan.recoveryPoint, contents.endOffset)
         if isTrusted { contents.recoveryPoint = contents.endOffset }
         contents.epochs.truncate(toEnd: contents.endOffset)
-        contents.epochs.truncate(toStart: contents.startOffset)
+        contents.epochs.truncate(toStart: contents.earliestOffset)
         let end = contents.endOffset
         let bases = Set(contents.segments.map(\.baseOffset))
         let newest = contents.snapshots.last { $0 <= end }

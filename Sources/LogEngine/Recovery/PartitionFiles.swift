@@ -13,6 +13,9 @@ struct PartitionFiles {
     private(set) var snapshots: [Offset] = []
     /// Files were removed or renamed.
     private(set) var wasRepaired = false
+    private(set) var hasArchiveFile = false
+    /// Where an interrupted install restarts the log. The other files are then of no use.
+    private(set) var installEnd: Offset?
 
     /// - `.deleted` and `.tmp` files are removed.
     /// - `.cleaned` files are removed, because that cleaning did not finish and the originals still
@@ -41,7 +44,9 @@ struct PartitionFiles {
                 if let base { firstCleaned = min(firstCleaned ?? base, base) }
             case .swap(let base, let kind):
                 swaps.append(SwapFile(base: base, kind: kind, name: name))
-            case .other: break
+            case .other:
+                if name == ArchiveFile.fileName { hasArchiveFile = true }
+                if let end = StagedInstall.end(ofFile: name) { installEnd = end }
             }
         }
         wasRepaired = !(leftovers.isEmpty && cleaned.isEmpty && swaps.isEmpty)

@@ -69,12 +69,13 @@ struct PartitionVerifier {
     ///   - hasLaterSegments: there are segments after the layout's last one.
     mutating func run(isWhole: Bool = true, hasLaterSegments: Bool = false) throws(FileError) {
         counts.logs = 1
-        for name in layout.leftovers {
+        for name in layout.leftovers + [layout.stagedInstall].compactMap(\.self) {
             findings.add(
                 Finding(
                     .unclean, layout.directory + "/" + name,
                     "left by an interrupted operation: recovery finishes or removes it"))
         }
+        if layout.stagedInstall != nil { return }
         var epochs: EpochCheck?
         if isWhole {
             epochs = try EpochCheck(
@@ -117,6 +118,7 @@ struct PartitionVerifier {
         if layout.hasMetadata {
             try check.partitionMetadata(layout.directory + "/" + PartitionMetadata.fileName)
         }
+        if layout.hasArchiveFile { try check.archive(layout.directory + "/" + ArchiveFile.fileName) }
         if layout.hasQuorumState {
             try check.text(layout.directory + "/quorum-state", beginningWith: "{")
         }

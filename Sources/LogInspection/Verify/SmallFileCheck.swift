@@ -90,6 +90,13 @@ struct SmallFileCheck {
         }
     }
 
+    func archive(_ path: String) throws(FileError) {
+        guard let bytes = try content(path, limit: Self.textLimit) else { return }
+        do throws(LogError) { _ = try ArchiveFile.decode(bytes, file: path) } catch {
+            findings.add(Finding(damage: error))
+        }
+    }
+
     /// A file that is text, and begins in a known way.
     func text(_ path: String, beginningWith start: String) throws(FileError) {
         guard let bytes = try content(path, limit: Self.textLimit) else { return }
