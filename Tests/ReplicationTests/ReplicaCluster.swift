@@ -106,6 +106,11 @@ final class ReplicaNode {
             _ completion:
                 @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
         ) { completion(.success(AssignReplicasToDirsResponse())) }
+
+        func send(
+            _: AlterArchivesRequest,
+            _: @escaping @Sendable (Result<AlterArchivesResponse, Refusal>) -> Void
+        ) {}
     }
     private struct Silent: LeadershipObserver, LogSink {
         let minimum = LogLevel.error

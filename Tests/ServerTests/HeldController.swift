@@ -31,6 +31,11 @@ final class HeldController: ClusterControl {
     }
 
     func send(
+        _: AlterArchivesRequest,
+        _: @escaping @Sendable (Result<AlterArchivesResponse, Refusal>) -> Void
+    ) {}
+
+    func send(
         _: AssignReplicasToDirsRequest,
         _: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
     ) {}

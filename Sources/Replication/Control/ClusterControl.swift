@@ -22,6 +22,10 @@ package protocol ClusterControl: Sendable {
     func send(
         _ request: AssignReplicasToDirsRequest,
         _ completion: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void)
+    /// Changes the heads of archives.
+    func send(
+        _ request: AlterArchivesRequest,
+        _ completion: @escaping @Sendable (Result<AlterArchivesResponse, Refusal>) -> Void)
 }
 
 /// Is told when the broker may gain or lose the leadership of partitions.

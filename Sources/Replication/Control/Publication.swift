@@ -29,6 +29,7 @@ package final class Publication: Sendable {
 
     /// That of the control loop.
     var scope: Scope { partitions.control.scope }
+    var archives: ArchiveService? { partitions.archives }
     private var world: World { partitions.storage.world }
 
     /// - Parameter useSettings: gets the broker's settings when some have been changed at run time.

@@ -87,6 +87,7 @@ final class DamageRepairs {
     func stop() { (suspicions, completion) = (Queue(), nil) }
 
     func suspect(_ partition: Partition, at offset: Offset) {
+        if partition.isArchived(offset) { return }
         let suspicion = Suspicion(partition: partition.id, offset: offset)
         let now = loop.now
         if let next = nextChecks[suspicion], now < next { return }

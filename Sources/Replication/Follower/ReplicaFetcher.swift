@@ -39,6 +39,8 @@ final class ReplicaFetcher {
         var phase = Phase.fetching
         /// An error may have left records unflushed, so the leader must not learn the log's end yet.
         var mustFlush = false
+        /// An empty log tries once to start at the archive's end.
+        var hasTriedInstall = false
         var doubts = HeaderDoubts()
         var backoff = Backoff(ReplicaFetcher.delays)
 
@@ -62,6 +64,8 @@ final class ReplicaFetcher {
     private static let flushWaitMilliseconds: Int64 = 10
     /// No request waits for flushes for this long after records that need none.
     private static let unflushedMilliseconds: Int64 = 1000
+    /// How long an empty log waits for the bucket before it fetches what the leader has.
+    private static let installMilliseconds: Int64 = 5000
     private static let (latest, earliest): (Int64, Int64) = (-1, -2)
     private static let sessionErrors = [
         ErrorCode.fetchSessionIdNotFound, .invalidFetchSessionEpoch, .fetchSessionTopicIdError,
@@ -211,8 +215,12 @@ final class ReplicaFetcher {
         }
         do throws(LogError) {
             switch try one.partition.fetchReadiness(in: one.generation) {
-            case .ready where one.mustFlush: flush(one)
-            case .ready(let position): return position
+            case .mayInstall where !one.hasTriedInstall:
+                (one.phase, one.hasTriedInstall) = (.busy, true)
+                one.scope.schedule(after: 0) { [self] in install(one, isNeeded: false) }
+            case .ready(let position), .mayInstall(let position):
+                guard one.mustFlush else { return position }
+                flush(one)
             case .throttled(let end): setDelayed(one, until: end)
             case .truncating:
                 setDelayed(one, until: now.adding(milliseconds: Self.delays.lowerBound))
@@ -327,6 +335,7 @@ final class ReplicaFetcher {
             guard case .bytes(let records)? = data.records ?? .bytes(.empty) else { return }
             append(records, from: data, to: one, at: position)
         case .offsetOutOfRange: findRange(one, position)
+        case .offsetMovedToTieredStorage: install(one, isNeeded: true)
         // A newer epoch comes with the metadata.
         case .fencedLeaderEpoch: one.phase = .stale
         default: backOff(one)
@@ -388,6 +397,18 @@ final class ReplicaFetcher {
                 }
             }
         }
+    }
+
+    /// Restarts the log at the archive's end. If the head has not arrived yet, the leader refuses again.
+    private func install(_ one: Followed, isNeeded: Bool) {
+        one.phase = .busy
+        let attempt = one.scope.makeChild()
+        let end = { [self] in
+            attempt.end()
+            if isNeeded { backOff(one) } else { resume(one, after: nil) }
+        }
+        if !isNeeded { attempt.schedule(after: Self.installMilliseconds, end) }
+        one.partition.meetArchive(in: one.generation, attempt) { _ in end() }
     }
 
     /// A log with gaps is replaced, which ends the generation, unless the leader's log starts after them.

@@ -33,7 +33,7 @@ package struct ReplicaMachine: Sendable {
         case followersSilent(Set<BrokerID>)
         case proposalAccepted(LeaderRole.Proposal, inSync: [BrokerID], PartitionEpoch)
         case proposalRefused(LeaderRole.Proposal)
-        /// Only while following.
+        /// Only while following, or for an install while `mustStartEpoch`.
         case truncationStarted
         case truncationEnded
         /// Only while `canMove`.
@@ -166,7 +166,7 @@ package struct ReplicaMachine: Sendable {
         case .proposalRefused(let proposal):
             if role?.openProposal == proposal { role?.proposalRefused() }
         case .truncationStarted:
-            precondition(phase == .following, "only a follower truncates its log")
+            precondition(phase == .following || mustStartEpoch, "a leader truncates its log")
             phase = .truncating
         case .moveStarted:
             precondition(canMove, "a log was replaced during a truncation or another move")

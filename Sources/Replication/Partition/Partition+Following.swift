@@ -20,6 +20,8 @@ extension Partition {
         case truncating
         /// The log has gaps, so the replica must not catch up as it is.
         case incomplete
+        /// The log is empty, so it starts at the archive's end instead of copying what is archived.
+        case mayInstall(LeaderSession.Position)
         case generationEnded
     }
 
@@ -42,10 +44,15 @@ extension Partition {
             let log = state.log
             let end = try log.logEndOffset
             if !log.gaps.isEmpty { return .incomplete }
-            return .ready(
-                LeaderSession.Position(
-                    topicID: topicID, epoch: generation.leaderEpoch, end: end,
-                    start: try log.logStartOffset, lastEpoch: try log.latestEpoch ?? .none))
+            let position = LeaderSession.Position(
+                topicID: topicID, epoch: generation.leaderEpoch, end: end,
+                start: try log.earliestOffset, lastEpoch: try log.latestEpoch ?? .none)
+            if let head = state.tier?.head, try log.logStartOffset == end,
+                try log.standing(toward: head) == .differs
+            {
+                return .mayInstall(position)
+            }
+            return .ready(position)
         }
     }
 
@@ -124,15 +131,19 @@ extension Partition {
     ) throws(Refusal) {
         try whileTruncating(in: generation) { (log) throws(LogError) in
             let end = try target(log)
-            if let committed = log.knownHighWatermark, end < min(committed, try log.logEndOffset) {
-                let path = try log.setAsideTail(from: end)
-                context.warn(
-                    "the leader of \(id) lacks committed records: this replica also loses offsets from \(end) on"
-                        + (path.map { ". They are kept in \($0); read them with apus log dump" }
-                            ?? ""))
-            }
+            try setAsideCommitted(of: log, from: end, lackedBy: "the leader")
             try log.truncate(to: end)
         }
+    }
+
+    /// Keeps the tail that is about to go, if it has committed records. Blocks.
+    func setAsideCommitted(of log: Log, from end: Offset, lackedBy other: String) throws(LogError) {
+        guard let committed = log.knownHighWatermark, end < min(committed, try log.logEndOffset)
+        else { return }
+        let path = try log.setAsideTail(from: end)
+        context.warn(
+            "\(other) of \(id) lacks committed records: this replica also loses offsets from \(end) on"
+                + (path.map { ". They are kept in \($0); read them with apus log dump" } ?? ""))
     }
 
     /// Empties the log, which continues at the offset. Blocks.
@@ -157,11 +168,15 @@ extension Partition {
     }
 
     /// Runs `body` without the lock, which loops take.
-    private func whileTruncating(
-        in generation: ReplicaGeneration, _ body: (Log) throws(LogError) -> Void
+    ///
+    /// - Parameter evenIfElected: also for a leader that has not started its epoch.
+    func whileTruncating(
+        in generation: ReplicaGeneration, evenIfElected: Bool = false,
+        _ body: (Log) throws(LogError) -> Void
     ) throws(Refusal) {
         let log = try perform { (state, wakeups) throws(Refusal) in
-            try requireFollowing(in: generation, &state)
+            let isElected = state.machine.mustStartEpoch && state.machine.generation == generation
+            if !(evenIfElected && isElected) { try requireFollowing(in: generation, &state) }
             step(.truncationStarted, &state, &wakeups)
             return state.log
         }

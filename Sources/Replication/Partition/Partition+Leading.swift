@@ -1,5 +1,6 @@
 package import ApusLogEngine
 package import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusSettings
 package import ApusWireProtocol
 
@@ -12,9 +13,10 @@ extension Partition {
 
     private func startEpoch(_ state: inout State) throws(LogError) {
         let log = state.log
+        let archived = try archivedEnd(&state)
         try log.beginEpoch(state.machine.leadership.epoch)
         let end = try log.logEndOffset
-        let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset)
+        let committed = max(log.knownHighWatermark ?? .zero, try log.logStartOffset, archived)
         // Nobody needs waking: the election woke every waiter, and a waiter's read starts the epoch.
         var wakeups = Wakeups()
         step(.epochStarted(logEnd: end, highWatermark: committed), &state, &wakeups)
@@ -183,7 +185,7 @@ extension Partition {
     // MARK: DeleteRecords
 
     /// Raises the log start offset; -1 stands for the high watermark. Returns the new start, and the leader
-    /// epoch for `isDeletedEverywhere`.
+    /// epoch for `isDeletedEverywhere`. A tiered partition asks the controller, and its start moves afterwards.
     package func deleteRecords(
         before offset: Offset
     ) throws(Refusal) -> (start: Offset, epoch: LeaderEpoch) {
@@ -196,9 +198,17 @@ extension Partition {
                     throw LogError.offsetOutOfRange(
                         requested: target, start: try state.log.logStartOffset, end: committed)
                 }
+                let epoch = state.machine.leadership.epoch
+                if let tier = state.tier {
+                    let start = try state.log.earliestOffset
+                    if target > start {
+                        context.bucket?.trim(self, of: tier.id, in: epoch, ArchiveTrim(start: target))
+                    }
+                    return (max(start, target), epoch)
+                }
                 try state.log.advanceLogStart(to: target)
                 wakeups.add(state.followers)
-                return (try state.log.logStartOffset, state.machine.leadership.epoch)
+                return (try state.log.logStartOffset, epoch)
             } catch {
                 throw Refusal(error)
             }
@@ -214,6 +224,11 @@ extension Partition {
         try withState { (state) throws(Refusal) in
             guard let role = state.machine.role, role.epoch == epoch else {
                 throw notLeading(state.machine.phase)
+            }
+            if context.bucket != nil {
+                guard let own = try? state.log.earliestOffset, own >= start else { return false }
+                // Every later leader knows the head.
+                if state.tier?.head?.start ?? .none >= start { return true }
             }
             return role.allBegin(at: start, mayJoin: context.mayJoin)
         }

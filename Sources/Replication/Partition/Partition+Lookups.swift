@@ -1,5 +1,6 @@
 package import ApusLogEngine
 package import ApusPrimitives
+internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// An offset as ListOffsets returns it.
@@ -14,7 +15,7 @@ package struct ListedOffset: Sendable {
 /// believes in, or `.none`.
 extension Partition {
     /// The offset for a time of ListOffsets; nil if there is no such record. Blocks for a real time, for -3, and
-    /// without a `requester`.
+    /// without a `requester`. It searches only the disk: see `mustSearchArchive`.
     ///
     /// - Parameter requester: the request's replica id; nil lets a replica respond that does not lead.
     package func listOffset(
@@ -36,8 +37,15 @@ extension Partition {
         }
         guard let record else { return nil }
         // The search ran without the lock, so it may have found a record that was appended or truncated since.
-        return try withState { (state) throws(Refusal) in
-            guard state.machine.generation == generation else {
+        return try listed(record, isolation, in: generation)
+    }
+
+    /// A record that a search has found; nil if a consumer may not read it yet.
+    func listed(
+        _ record: TimestampedOffset, _ isolation: Isolation, in generation: ReplicaGeneration? = nil
+    ) throws(Refusal) -> ListedOffset? {
+        try withState { (state) throws(Refusal) in
+            guard generation == nil || state.machine.generation == generation else {
                 throw notLeading(state.machine.phase)
             }
             do throws(LogError) {
@@ -77,10 +85,16 @@ extension Partition {
                     leaderEpoch: phase == .leading
                         ? leadership.epoch : try state.log.lastRecordEpoch)
             case -2, -4:
-                let start = try state.log.logStartOffset
+                let start = time == -2 ? try state.log.earliestOffset : try state.log.logStartOffset
                 return ListedOffset(
                     offset: isReplica ? start : startBeforeLoss(start, &state),
                     leaderEpoch: try state.log.leaderEpoch(of: start))
+            case -5:
+                guard let head = state.tier?.head, !head.isEmpty else { return nil }
+                return ListedOffset(offset: head.end.advanced(by: -1), leaderEpoch: head.lastEpoch)
+            case -6:
+                guard let next = state.tier?.head?.nextOffset else { return nil }
+                return ListedOffset(offset: next, leaderEpoch: try state.log.leaderEpoch(of: next))
             default: return nil
             }
         } catch {
@@ -112,7 +126,15 @@ extension Partition {
 
     /// The producers that the log remembers (DescribeProducers).
     package func producers() throws(Refusal) -> [ProducerDescription] {
-        do throws(LogError) { return try currentLog.producerStates } catch { throw Refusal(error) }
+        do throws(LogError) {
+            // A leader that has yet to install would hide the archive's open transactions.
+            if context.bucket != nil, isLeading {
+                _ = try withState { (state) throws(LogError) in try archivedEnd(&state) }
+            }
+            return try currentLog.producerStates
+        } catch {
+            throw Refusal(error)
+        }
     }
 
     /// Whether too few replicas are in sync for acks=all.
@@ -122,6 +144,7 @@ extension Partition {
 
     /// What metrics show of a partition.
     package struct Status: Sendable {
+        /// Its start is the archive's, if that is earlier.
         package let extent: LogExtent
         package let producers: ProducerSummary?
         package let highWatermark: Offset
@@ -134,6 +157,8 @@ extension Partition {
         let log = currentLog
         let (extent, producers) = (try log.extent, log.producerSummary)
         return withState { state in
+            var extent = extent
+            extent.startOffset = min(extent.startOffset, state.tier?.head?.start ?? Offset(.max))
             let machine = state.machine
             let assignment = machine.leadership.assignment
             let isAlone = machine.isLeading && assignment.replicas.count == 1

@@ -1,6 +1,7 @@
 package import ApusLogEngine
 internal import ApusMetadata
 package import ApusPrimitives
+internal import ApusRecordFormat
 package import ApusWireProtocol
 
 /// Which records a consumer wants (`isolation.level`).
@@ -23,8 +24,10 @@ package struct PartitionSlice: Sendable {
     package var isSettled = false
     /// For a follower whose log diverges: where its last epoch ends in this log. The slice is empty then.
     package var diverging: EpochEnd?
-    /// For a follower: the slice's bytes, if the leader still has them in memory.
+    /// The slice's bytes, if they are archived or the leader still has them in memory for a follower.
     package var copy: Bytes?
+    /// The offset is below the first one on the disk. An empty slice may wait for the bucket.
+    package var isArchived = false
 
     /// The first bytes, without what this says to a follower.
     package func prefix(_ count: Int) -> PartitionSlice {
@@ -66,6 +69,24 @@ extension Partition {
     /// Reads up to the high watermark, or for committed records (KIP-98) up to the last stable offset.
     package func read(
         from offset: Offset, in epoch: LeaderEpoch = .none, isolation: Isolation, maxBytes: Int,
+        minOneBatch: Bool
+    ) throws(Refusal) -> PartitionSlice {
+        do throws(Refusal) {
+            return try readLog(
+                from: offset, in: epoch, isolation: isolation, maxBytes: maxBytes,
+                minOneBatch: minOneBatch)
+        } catch {
+            guard error.code == .offsetOutOfRange,
+                let archived = try readArchive(
+                    from: offset, in: epoch, isolation: isolation, maxBytes: maxBytes,
+                    minOneBatch: minOneBatch)
+            else { throw error }
+            return archived
+        }
+    }
+
+    @inline(__always) private func readLog(
+        from offset: Offset, in epoch: LeaderEpoch, isolation: Isolation, maxBytes: Int,
         minOneBatch: Bool
     ) throws(Refusal) -> PartitionSlice {
         try withState { (state) throws(Refusal) in
@@ -118,7 +139,7 @@ extension Partition {
             do throws(LogError) {
                 try startEpochIfDue(&state)
                 if let end = try divergence(of: log, from: offset, lastEpoch) {
-                    let empty = try log.read(from: end.endOffset, maxBytes: 0, minOneBatch: false)
+                    let empty = try log.read(from: try log.logEndOffset, maxBytes: 0, minOneBatch: false)
                     return PartitionSlice(
                         slice: empty, highWatermark: try highWatermark(&state), diverging: end)
                 }
@@ -144,6 +165,11 @@ extension Partition {
                 #if APUS_SABOTAGE
                 if isSabotaged("droppedProposal") { wakeups.hasProposal = false }
                 #endif
+                if case .offsetOutOfRange(let asked, let start, _) = error, asked < start,
+                    let head = state.tier?.head, !head.isEmpty, head.start < start
+                {
+                    throw Refusal(.offsetMovedToTieredStorage, "offset \(asked) is archived")
+                }
                 throw Refusal(error)
             }
         }
@@ -168,8 +194,10 @@ extension Partition {
     ) throws(LogError) -> EpochEnd? {
         let (start, end) = (try log.logStartOffset, try log.logEndOffset)
         if lastEpoch == .none, (start...end).contains(offset) { return nil }
+        // The epochs of a tiered log reach back to the start of its archive.
         guard lastEpoch != .none, offset >= start,
-            let leaders = try log.endOffset(forEpoch: lastEpoch), leaders.endOffset >= start
+            let leaders = try log.endOffset(forEpoch: lastEpoch),
+            leaders.endOffset >= (leaders.endOffset < start ? try log.earliestOffset : start)
         else { throw .offsetOutOfRange(requested: offset, start: start, end: end) }
         let found = LeaderEpochEnd(epoch: leaders.epoch, end: leaders.endOffset)
         return EpochReconciliation.diverges(found, from: lastEpoch, end: offset) ? leaders : nil

@@ -27,6 +27,8 @@ package final class Partition: Sendable {
         var verifications = Verifications()
         /// The log is to be replaced by an empty one.
         var awaitsRefill = false
+        /// nil unless the topic is tiered.
+        var tier: Tier?
     }
 
     /// A producer that waits until its records are committed.
@@ -61,7 +63,8 @@ package final class Partition: Sendable {
 
     init(
         id: TopicPartition, topicID: TopicID, log: Log, leadership: Leadership,
-        configuration: TopicConfiguration, context: PartitionContext, meter: PartitionMeter? = nil
+        configuration: TopicConfiguration, context: PartitionContext, meter: PartitionMeter? = nil,
+        tier: Tier? = nil
     ) {
         self.id = id
         self.topicID = topicID
@@ -71,8 +74,9 @@ package final class Partition: Sendable {
             node: context.node, leadership, minInSyncReplicas: configuration.minInSyncReplicas,
             maxLag: context.maxLag)
         isElected = Atomic(machine.isLeading)
+        log.noteArchive(tier?.id, head: tier?.head)
         state = Guarded(
-            State(machine: machine, log: log, configuration: configuration), rank: .partition)
+            State(machine: machine, log: log, configuration: configuration, tier: tier), rank: .partition)
     }
 
     deinit { context.tokenMemory.take(-state.withLock { $0.verifications.taken }) }
@@ -222,6 +226,7 @@ package final class Partition: Sendable {
         if new !== old { new.configuration = old.configuration }
         perform { state, wakeups in
             state.log = new
+            new.noteArchive(state.tier?.id, head: state.tier?.head)
             if new !== old { state.awaitsRefill = false }
             step(.moveEnded, &state, &wakeups)
             #if APUS_SABOTAGE

@@ -22,6 +22,8 @@ final class PartitionContext: Sendable {
     let alterPartition: AlterPartition
     /// Tells the operator of lost records.
     let warn: @Sendable (String) -> Void
+    /// nil without `remote.storage.url`.
+    let bucket: Bucket?
     /// Has logs that await a refill replaced. `Publication` sets it.
     let whenRefillIsDue = Guarded<@Sendable () -> Void>({})
     /// Of records to followers.
@@ -38,7 +40,7 @@ final class PartitionContext: Sendable {
         life: @escaping @Sendable (BrokerID) -> BrokerIncarnation?,
         propose: @escaping @Sendable (Partition) -> Void, liveness: Liveness = Liveness(),
         alterPartition: @escaping AlterPartition = { $1(nil) },
-        warn: @escaping @Sendable (String) -> Void = { _ in }
+        warn: @escaping @Sendable (String) -> Void = { _ in }, bucket: Bucket? = nil
     ) {
         self.node = node
         self.clock = clock
@@ -48,6 +50,7 @@ final class PartitionContext: Sendable {
         self.liveness = liveness
         self.alterPartition = alterPartition
         self.warn = warn
+        self.bucket = bucket
     }
 
     /// Whether a broker may join the in-sync set with this broker epoch.

@@ -20,6 +20,8 @@ package final class PartitionSet: Sendable {
     private let configuration: BrokerConfiguration
     private let traffic: TrafficTotals?
     let context: PartitionContext
+    /// nil without `remote.storage.url`.
+    package let archives: ArchiveService?
 
     private var node: BrokerID { context.node }
     private var world: World { storage.world }
@@ -33,6 +35,7 @@ package final class PartitionSet: Sendable {
     package init(
         _ configuration: BrokerConfiguration, epoch: BrokerEpoch, storage: Storage,
         cluster: any ClusterControl, network: PeerNetwork, traffic: TrafficTotals? = nil,
+        bucket: ArchiveService.Access? = nil,
         willServe: @escaping @Sendable (MetadataImage) -> Void = { _ in }
     ) {
         self.willServe = willServe
@@ -46,6 +49,11 @@ package final class PartitionSet: Sendable {
                 replicas: LocalReplicas()))
         control = ControlLoop(
             node: node, epoch: epoch, cluster: cluster, view: view, network: network, world: world)
+        archives = bucket.flatMap { [view] in
+            ArchiveService(
+                $0, storage: storage, view: view, cluster: cluster, epoch: epoch,
+                loop: network.loops[0])
+        }
         context = PartitionContext(
             node: node, clock: world.clock, maxLag: configuration.replicaLagMilliseconds,
             life: { cluster.life(of: $0) }, propose: control.propose, liveness: view.liveness,
@@ -56,7 +64,7 @@ package final class PartitionSet: Sendable {
                 cluster.send(request) { result in
                     network.loops[0].execute { done(try? result.get()) }
                 }
-            }, warn: { world.log(.warn, $0) })
+            }, warn: { world.log(.warn, $0) }, bucket: archives?.bucket)
     }
 
     /// Publishes a view of `image`. When it returns, requests see it.
@@ -77,6 +85,7 @@ package final class PartitionSet: Sendable {
             context.receiving.use(bytesPerSecond: settings.replicas.followerBytesPerSecond)
             context.filling.use(bytesPerSecond: settings.replicas.fillBytesPerSecond ?? .max)
         }
+        archives?.bucket.use(image, settings)
         // The broker's settings are the defaults of every topic.
         let ids = changes.topics(.made) + changes.topics(.changed)
         let topics =
@@ -106,6 +115,7 @@ package final class PartitionSet: Sendable {
     private func follow(_ topics: [TopicImage], without removed: [Partition] = []) {
         let partitions = topics.flatMap { view.now.partitions(of: $0.name).compactMap { $0 } }
         control.follow(partitions, without: removed.map(\.id))
+        archives?.update(partitions, removed: removed.map(\.id))
     }
 
     /// Proposes that replicas leave the in-sync sets of this broker's partitions that lag for too long.
@@ -126,8 +136,11 @@ package final class PartitionSet: Sendable {
                 + "replicas of \(lagging.sorted().firstFew); see `apus topic describe`")
     }
 
-    /// Ends fetching, proposals, reports and moves. The network may be shut down after `done`.
-    package func stop(_ done: @escaping @Sendable () -> Void = {}) { control.stop(done) }
+    /// Ends fetching, proposals, reports, moves and uploads. The network may be shut down after `done`.
+    package func stop(_ done: @escaping @Sendable () -> Void = {}) {
+        archives?.stop()
+        control.stop(done)
+    }
 
     /// Retries the logs that failed to open or to be created, as on a full disk. Replaces those that are
     /// damaged or have gaps, if other replicas have the records. Returns whether there were any.
@@ -191,6 +204,7 @@ package final class PartitionSet: Sendable {
     func replaceLog(of partition: Partition, by next: (Log) -> Log) {
         guard partition.replaceLog(by: next) else { return }
         control.follow([partition])
+        archives?.update([partition])
         if let place = storage.directoryID(of: partition.currentLog) {
             control.report([place: [(partition.topicID, partition.id.partition)]])
         }
@@ -231,6 +245,7 @@ package final class PartitionSet: Sendable {
         let image: PartitionImage
         let position: Int
         let configuration: TopicConfiguration
+        let tier: Tier?
     }
 
     /// Gives the partitions of topics their present settings and leader epochs, and opens or makes the
@@ -258,7 +273,7 @@ package final class PartitionSet: Sendable {
                 {
                     places[place, default: []].append((new.replica.topicID, id.partition))
                 }
-                let partition = makePartition(new.image, new.replica, log, new.configuration)
+                let partition = makePartition(new, log)
                 replicas.partitions.update(id.topic) { $0[new.position] = partition }
             case .failure(let problem): note(problem, of: id, in: &replicas)
             }
@@ -273,12 +288,15 @@ package final class PartitionSet: Sendable {
     ) -> [Missing] {
         let own = image.configuration(of: ConfigResource(.topic, topic.name)).dictionary
         let configuration = TopicConfiguration(overrides: own, broker: settings)
-        let logConfiguration = LogConfiguration(configuration, broker: settings)
+        var logConfiguration = LogConfiguration(configuration, broker: settings)
+        // Only Trims and eviction delete the records of a tiered topic.
+        if topic.archive != nil { logConfiguration.cleanup = [] }
         var missing: [Missing] = []
         for (position, partition) in topic.partitions.enumerated() {
             if let known = served[position] {
                 // Settings first, so that an earlier min.insync.replicas accepts no smaller in-sync set.
                 known.configure(configuration, log: logConfiguration)
+                if archives != nil { known.apply(Tier(of: partition.index, in: topic)) }
                 known.apply(Leadership(partition))
             } else if let directory = partition.directory(on: node) {
                 let replica = Replica(
@@ -288,19 +306,17 @@ package final class PartitionSet: Sendable {
                 missing.append(
                     Missing(
                         replica: replica, image: partition, position: position,
-                        configuration: configuration))
+                        configuration: configuration, tier: Tier(of: partition.index, in: topic)))
             }
         }
         return missing
     }
 
-    private func makePartition(
-        _ image: PartitionImage, _ replica: Replica, _ log: Log, _ configuration: TopicConfiguration
-    ) -> Partition {
+    private func makePartition(_ new: Missing, _ log: Log) -> Partition {
         Partition(
-            id: replica.partition, topicID: replica.topicID, log: log,
-            leadership: Leadership(image),
-            configuration: configuration, context: context, meter: traffic?.makeMeter())
+            id: new.replica.partition, topicID: new.replica.topicID, log: log,
+            leadership: Leadership(new.image), configuration: new.configuration, context: context,
+            meter: traffic?.makeMeter(), tier: new.tier)
     }
 
     private func note(

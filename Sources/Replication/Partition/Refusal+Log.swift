@@ -17,6 +17,7 @@ extension Refusal {
             // A client comes again with the same batch.
             case .tooManyTransactions, .transactionUnderWay: .concurrentTransactions
             case .noSuchLog, .closed: .unknownTopicOrPartition
+            case .awaitsArchive: .notLeaderOrFollower
             case .syncRefused: .requestTimedOut
             case .io, .offline, .lockedByAnotherProcess, .directoryOfPartition, .corrupt,
                 .logExists, .invalidTopicName, .offsetsExhausted, .unexpectedAppendOffset,

@@ -46,7 +46,9 @@ package final class Housekeeping: Sendable {
         for partition in view.now.replicas.partitions.values.joined() {
             partition?.advanceIdleHighWatermark()
         }
-        storage.keepHouse(now: clock.now(), view.now)
+        let now = clock.now()
+        storage.keepHouse(now: now, view.now)
+        publication.archives?.keepHouse(now: now)
         clock.compare()
         publication.retry()
         if storage.isAllOffline(view.now.settings) { allOffline() }

@@ -302,13 +302,18 @@ package final class ReplicaMoves: Sendable {
                 continue
             }
             let isFirst = exchange(&first, with: false)
-            try Self.attempt { () throws(LogError) in
+            let isCurrent = try Self.attempt { () throws(LogError) in
                 // The source may start within its first batch, or before it after a compaction.
                 let start =
                     batch.map { min($0.header.baseOffset, range.lowerBound) } ?? range.upperBound
-                if isFirst, start > .zero { try copy.truncateFully(startingAt: start) }
+                if isFirst, start > .zero {
+                    try copy.truncateFully(startingAt: start)
+                    guard try copy.takeProducers(of: source) else { return false }
+                }
                 if let batch { try copy.appendAsFollower(batch.bytes) }
+                return true
             }
+            guard isCurrent else { throw .truncated }
             guard let batch else { return }
             copied(batch.bytes.count)
         }
