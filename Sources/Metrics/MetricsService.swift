@@ -30,12 +30,14 @@ package struct MetricsService: Sendable {
     /// The broker answers requests from here on.
     package func serve(
         node: BrokerID, view: CurrentView, storage: Storage, quorum: QuorumDriver,
-        controller: ControllerDriver, coordinators: Coordinators, shares: ShareLeader
+        controller: ControllerDriver, coordinators: Coordinators, shares: ShareLeader,
+        archives: ArchiveService?
     ) {
         endpoint.serve(
             ScrapeSource(
                 node: node, meters: meters, storage: storage, controller: controller,
                 quorum: quorum, view: view, coordinators: coordinators, shares: shares,
+                archives: archives,
                 readiness: Readiness(node: node, view: view),
                 processStart: ProcessUsage.start(storage.world)))
     }

@@ -18,6 +18,7 @@ struct ScrapeSource: MetricsSource {
     let view: CurrentView
     let coordinators: Coordinators
     let shares: ShareLeader
+    let archives: ArchiveService?
     let readiness: Readiness
     let processStart: Int64?
 
@@ -62,7 +63,7 @@ struct ScrapeSource: MetricsSource {
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
-            shareLeaderFamilies(), processFamilies(ProcessUsage(world.files)),
+            shareLeaderFamilies(), archiveFamilies(view.image), processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }
     }

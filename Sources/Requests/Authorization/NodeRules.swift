@@ -13,6 +13,7 @@ extension BrokerHeartbeatRequest: NodeRequest {}
 extension AllocateProducerIdsRequest: NodeRequest {}
 extension AssignReplicasToDirsRequest: NodeRequest {}
 extension AlterPartitionRequest: NodeRequest {}
+extension AlterArchivesRequest: NodeRequest {}
 extension ControllerRegistrationRequest: NodeRequest {}
 extension EnvelopeRequest: NodeRequest {}
 extension FindClusterRequest: NodeRequest {}

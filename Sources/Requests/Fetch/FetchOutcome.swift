@@ -71,7 +71,7 @@ struct FetchOutcome {
     mutating func add(_ target: FetchTarget, of partition: Partition, _ read: PartitionSlice) {
         let count = read.slice.count
         var records: Payload?
-        if let copy = read.copy, copiedCount + count <= Self.mostCopied {
+        if let copy = read.copy, copiedCount + count <= Self.mostCopied || read.isArchived {
             copiedCount += count
             records = .bytes(copy)
         } else {
@@ -96,7 +96,10 @@ struct FetchOutcome {
     mutating func add(_ target: FetchTarget, of partition: Partition?, _ refusal: Refusal) {
         hasAnyError = true
         // A consumer keeps asking for a deleted topic beside others, so that does not end the wait.
-        if partition != nil || !refusal.isOfUnknownTopic { hasError = true }
+        // Nor does a bucket that fails: clients would ask again at once.
+        let isOfBucket =
+            refusal.code == .kafkaStorageError && partition?.isArchived(target.fetchOffset) == true
+        if partition != nil || !refusal.isOfUnknownTopic, !isOfBucket { hasError = true }
         targets.append(target)
         targets[targets.count - 1].isSettled = false
         data.append(PartitionData(errorCode: refusal.code.rawValue))

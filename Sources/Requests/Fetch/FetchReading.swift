@@ -88,7 +88,7 @@ struct FetchReading: Sendable {
     ) throws(Refusal) -> (read: PartitionSlice, checkingCount: Int) {
         var found = try read(
             target, of: partition, room: room, minOneBatch: minOneBatch, isNews: isNews)
-        guard found.slice.count > 0, let checks else { return (found, 0) }
+        guard found.slice.count > 0, !found.isArchived, let checks else { return (found, 0) }
         if isNews, checks.checkLastSent(of: partition, to: reader, asking: target.fetchOffset) {
             found = try read(target, of: partition, room: room, minOneBatch: minOneBatch)
         }

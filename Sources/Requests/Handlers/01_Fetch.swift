@@ -28,6 +28,8 @@ internal import ApusWireProtocol
 ///   event loop for the rest of them.
 /// - A broker that has fenced itself disconnects a consumer that waits, so that it looks for the new leader.
 /// - A consumer that is over its quota is answered at once, without records.
+/// - Archived records are fetched from the bucket while the fetch waits, as at the log's end. A failure of the
+///   bucket is reported when the wait is over. A follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
 /// - Records that come from the disk are checked before they are sent, and so are those that a reader was
 ///   last sent when it goes back or out of range (`ReadChecks`). Damaged records are never sent.
 struct FetchHandler: RequestHandler {

@@ -6,8 +6,9 @@ internal import ApusWireProtocol
 /// ListOffsets, versions 0 to 11.
 ///
 /// - A time of -1 asks for the end (the high watermark; with `isolation_level` 1 the last stable
-///   offset), -2 and -4 for the log start, -3 for the record with the largest timestamp (KIP-734);
-///   -5 and -6 concern tiered storage, which there is none of: no offset.
+///   offset), -2 for the log start, -3 for the record with the largest timestamp (KIP-734).
+/// - Of a tiered topic, -4 asks for the first offset on the disk, -5 for the last archived one (KIP-1005), and
+///   -6 for the next one to be archived (KIP-1023). Searches go on in the archive (`ArchiveSearches`).
 /// - Any other time gives the first record at or after it. A record that the client may not read yet
 ///   counts as none. For a time a batch is read and opened, so a background thread does it; the connection's
 ///   next request waits for that.
@@ -30,12 +31,16 @@ struct ListOffsetsHandler: RequestHandler {
         }
         // A replica that nobody has used since the start opens its log first.
         let opensLogs = request.replicaId == ListOffsetsRequest.debuggingReplicaID
-        if !readsBatches, !opensLogs, let response = find(request) { return call.answer(response) }
+        if !readsBatches, !opensLogs, let found = find(request) { return call.answer(found.response) }
         call.connection.loop.enter { [self] in
             let isTaken = call.connection.carryOut(
                 call.slot, with: request, in: background, .requests
             ) { [self] request, interest in
-                if let response = find(request, for: interest) { call.answer(response) }
+                guard let (response, searches) = find(request, for: interest) else { return }
+                if searches.isEmpty { return call.answer(response) }
+                call.connection.loop.execute {
+                    ArchiveSearches(searches, completing: response, to: request, call).start()
+                }
             }
             if !isTaken { call.close("the background queue is too full for ListOffsets") }
         }
@@ -44,8 +49,9 @@ struct ListOffsetsHandler: RequestHandler {
     /// Returns nil where nobody wants to know any more.
     private func find(
         _ request: ListOffsetsRequest, for interest: Interest? = nil
-    ) -> ListOffsetsResponse? {
+    ) -> (response: ListOffsetsResponse, searches: [ArchiveSearches.Search])? {
         let cluster = view.now
+        var searches: [ArchiveSearches.Search] = []
         var response = ListOffsetsResponse()
         let isForAnyReplica = request.replicaId == ListOffsetsRequest.debuggingReplicaID
         var named = NamedOnce<TopicPartition>()
@@ -65,11 +71,13 @@ struct ListOffsetsHandler: RequestHandler {
                         at: asked.timestamp, Isolation(level: request.isolationLevel),
                         in: LeaderEpoch(asked.currentLeaderEpoch),
                         for: isForAnyReplica ? nil : BrokerID(request.replicaId))
-                    if let found {
-                        part.offset = found.offset.rawValue
-                        part.timestamp = found.timestamp.rawValue
-                        part.leaderEpoch = found.leaderEpoch.rawValue
-                        part.oldStyleOffsets = asked.maxNumOffsets > 0 ? [part.offset] : []
+                    if partition.mustSearchArchive(at: asked.timestamp) {
+                        searches.append(
+                            ArchiveSearches.Search(
+                                topic: response.topics.count, part: answer.partitions.count,
+                                partition: partition, asked: asked, local: found))
+                    } else {
+                        part.report(found, to: asked)
                     }
                 } catch {
                     part.errorCode = error.code.rawValue
@@ -78,6 +86,15 @@ struct ListOffsetsHandler: RequestHandler {
             }
             response.topics.append(answer)
         }
-        return response
+        return (response, searches)
+    }
+}
+
+extension ListOffsetsResponse.ListOffsetsPartitionResponse {
+    mutating func report(_ found: ListedOffset?, to asked: ListOffsetsRequest.ListOffsetsPartition) {
+        guard let found else { return }
+        (offset, timestamp) = (found.offset.rawValue, found.timestamp.rawValue)
+        leaderEpoch = found.leaderEpoch.rawValue
+        oldStyleOffsets = asked.maxNumOffsets > 0 ? [offset] : []
     }
 }

@@ -8,7 +8,7 @@ extension AlterConfigsRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<AlterConfigsResponse> {
-        machine.alterConfigs(self)
+        machine.alterConfigs(self, context)
     }
 
     package func refused(_ refusal: Refusal) -> AlterConfigsResponse {

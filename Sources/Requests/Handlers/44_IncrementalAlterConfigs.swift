@@ -66,7 +66,7 @@ extension IncrementalAlterConfigsRequest: ForwardedRequest {
     package func decide(
         _ machine: ControllerMachine, _ context: DecisionContext, from origin: RequestOrigin
     ) -> Decision<IncrementalAlterConfigsResponse> {
-        machine.incrementalAlterConfigs(self)
+        machine.incrementalAlterConfigs(self, context)
     }
 
     package func refused(_ refusal: Refusal) -> IncrementalAlterConfigsResponse {

@@ -38,6 +38,7 @@ package enum ControllerRoutes {
             controllerRoute(AllocateProducerIdsRequest.self),
             controllerRoute(AssignReplicasToDirsRequest.self),
             controllerRoute(AlterPartitionRequest.self),
+            controllerRoute(AlterArchivesRequest.self),
             controllerRoute(ControllerRegistrationRequest.self),
             controllerRoute(UpdateFeaturesRequest.self),
             Route(

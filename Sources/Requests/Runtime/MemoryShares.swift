@@ -23,6 +23,8 @@ package struct MemoryShares: Sendable {
     package let abandoned: Int
     /// What partitions remember of idempotent producers.
     package let producers: Int
+    /// Archived records that consumers are reading.
+    package let archives: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
     package let elements: Int
     /// Not bytes: connections in a handshake or a login. Each takes up to 200 KB.
@@ -40,6 +42,7 @@ package struct MemoryShares: Sendable {
         // Too few to fill the places at a coordinator.
         abandoned = min(memory / 16, 64 << 20)
         producers = memory / 8
+        archives = memory / 8
         elements = min(max(memory / 4096, 30_000), AnswerRules.elementLimit)
         strangers = min(max(memory >> 20, 128), 4096)
     }

@@ -85,7 +85,11 @@ struct DeadLetterBatches: Sendable {
         var (count, hasCopies) = (0, false)
         while let letter = rest.letters.first {
             if let source, letter.first > originals.last || count == 0 {
-                originals = try read(source, from: letter.first)
+                do throws(Refusal) { originals = try read(source, from: letter.first) } catch {
+                    // The letters so far need not wait for it.
+                    if count > 0 { break }
+                    throw error
+                }
             }
             var original = originals.records[letter.first]
             var headers = headers(
@@ -173,6 +177,9 @@ struct DeadLetterBatches: Sendable {
             let read = try source.read(
                 from: offset, isolation: .uncommitted, maxBytes: 1, minOneBatch: true)
             guard let region = read.slice.region else {
+                if read.isArchived {
+                    throw Refusal(.offsetNotAvailable, "offset \(offset) waits for the bucket")
+                }
                 // A new leader's high watermark may still be below records that were delivered.
                 if offset < read.highWatermark { return originals }
                 throw Refusal(.offsetNotAvailable, "offset \(offset) is not committed here yet")

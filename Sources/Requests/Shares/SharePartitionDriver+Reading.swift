@@ -99,6 +99,8 @@ extension SharePartitionDriver {
                 if error.code == .fencedLeaderEpoch || error.code == .unknownLeaderEpoch {
                     throw Refusal(.notLeaderOrFollower, error.message)
                 }
+                // The fetch is woken when the bucket is tried again. An error would end it at once.
+                if error.code == .kafkaStorageError, partition.isArchived(offset) { return nil }
                 guard error.code == .offsetOutOfRange else {
                     if error.code == .kafkaStorageError {
                         context.damage.suspect(partition, at: offset)

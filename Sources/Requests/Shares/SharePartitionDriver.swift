@@ -238,8 +238,10 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
 
     private func chooseStart(_ reset: ShareGroupSettings.OffsetReset) {
         let choose: @Sendable () -> Void = { [self] in
-            let offset = try? startOffset(for: reset)
-            advance { $0.didChooseStart(offset, at: $1) }
+            let done: @Sendable (Offset?) -> Void = { [self] offset in
+                advance { $0.didChooseStart(offset, at: $1) }
+            }
+            do throws(Refusal) { try findStart(for: reset, then: done) } catch { done(nil) }
         }
         // A search by time reads records.
         guard case .byDuration = reset else { return choose() }
@@ -248,7 +250,10 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         }
     }
 
-    private func startOffset(for reset: ShareGroupSettings.OffsetReset) throws(Refusal) -> Offset? {
+    /// - Parameter done: gets nil if the log cannot say yet.
+    private func findStart(
+        for reset: ShareGroupSettings.OffsetReset, then done: @escaping @Sendable (Offset?) -> Void
+    ) throws(Refusal) {
         let time: Int64 =
             switch reset {
             case .latest: -1
@@ -261,10 +266,13 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         let end =
             time == -2
             ? nil : try partition.listOffset(at: -1, isolation, in: epoch, for: BrokerID.none)
-        if time == -1 { return end?.offset }
-        return
-            (try partition.listOffset(at: time, isolation, in: epoch, for: BrokerID.none) ?? end)?
-            .offset
+        if time == -1 { return done(end?.offset) }
+        let local = try partition.listOffset(at: time, isolation, in: epoch, for: BrokerID.none)
+        guard partition.mustSearchArchive(at: time) else { return done((local ?? end)?.offset) }
+        partition.searchArchive(at: time, isolation, local: local) { result in
+            guard case .success(let found) = result else { return done(nil) }
+            done((found ?? end)?.offset)
+        }
     }
 
     private func writeLetters(

@@ -3,6 +3,7 @@ internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusMetrics
 package import ApusNetworking
+package import ApusObjectStorage
 package import ApusPrimitives
 internal import ApusReplication
 package import ApusRequests
@@ -39,12 +40,15 @@ package final class Broker: Sendable {
     private let housekeeping: Housekeeping
     private let compaction: Compaction
     private let metrics: MetricsService?
+    private let bucket: OpenBucket?
     /// Set at the end of the start, for `stop`.
     private let zooKeeper = Guarded<ZooKeeperNode?>(nil)
     /// One for all loops, or one for each.
     let routers: [RequestRouter]
 
     var view: CurrentView { partitions.view }
+    /// nil without `remote.storage.url`.
+    var archives: ArchiveService? { partitions.archives }
 
     /// What the broker knows of its cluster.
     package var image: MetadataImage { member.feed.image }
@@ -57,21 +61,24 @@ package final class Broker: Sendable {
     /// - Parameters:
     ///   - connectionLimits: those of `network`, which follow the settings.
     ///   - memory: nil for no bounds beyond those of single connections and groups.
+    ///   - objects: takes the place of the store that `remote.storage.url` names.
     ///   - failed: called, from any thread, when the broker cannot go on: its metadata log or all of
     ///   its log directories are lost, or another process has taken its id. The caller then stops it.
     package static func start(
         _ configuration: BrokerConfiguration, world: World, network: any Network,
         connectionLimits: ConnectionLimits = ConnectionLimits(), memory: MemoryShares? = nil,
-        interruption: StartInterruption = StartInterruption(),
+        interruption: StartInterruption = StartInterruption(), objects: (any ObjectStore)? = nil,
         failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) -> Broker {
         let security = try NodeSecurity.load(configuration, world, network, memory: memory)
+        let bucket = try OpenBucket(configuration, given: objects, memory: memory, world, network)
+        var isStarted = false
+        defer { if !isStarted { bucket?.close() } }
         let metrics = try MetricsService.open(
             configuration, world: world, network: network, security: security)
         let zooKeeper = try ZooKeeperNode.open(
             configuration, world, network, security, interruption)
         let configuration = zooKeeper?.configuration ?? configuration
-        var isStarted = false
         defer { if !isStarted { zooKeeper?.stop() } }
         let (storage, clusterID) = try Storage.open(
             configuration, world, network, security, interruption, memory: memory,
@@ -85,7 +92,7 @@ package final class Broker: Sendable {
             do throws(StartError) {
                 let broker = try Broker(
                     configuration, clusterID, storage, member, metrics, network, connectionLimits,
-                    memory, interruption, failed)
+                    memory, bucket, interruption, failed)
                 configuration.warnOfMissingInitialUser(in: broker.image, world)
                 zooKeeper?.serve(at: broker.listeners.map(\.port))
                 broker.zooKeeper.withLock { $0 = zooKeeper }
@@ -105,7 +112,7 @@ package final class Broker: Sendable {
     private init(
         _ configuration: BrokerConfiguration, _ clusterID: String, _ storage: Storage,
         _ member: MetadataMember, _ metrics: MetricsService?, _ network: any Network,
-        _ connectionLimits: ConnectionLimits, _ memory: MemoryShares?,
+        _ connectionLimits: ConnectionLimits, _ memory: MemoryShares?, _ bucket: OpenBucket?,
         _ interruption: StartInterruption,
         _ failed: @escaping @Sendable (String) -> Void
     ) throws(StartError) {
@@ -122,7 +129,8 @@ package final class Broker: Sendable {
         let epoch = try Self.register(registration, network, interruption)
         let partitions = PartitionSet(
             configuration, epoch: epoch, storage: storage, cluster: member, network: peers,
-            traffic: metrics?.meters.traffic, willServe: { [storage] in storage.noteAdoptions($0) })
+            traffic: metrics?.meters.traffic, bucket: bucket?.access,
+            willServe: { [storage] in storage.noteAdoptions($0) })
         self.partitions = partitions
         damage = DamageWatch(
             configuration, view: partitions.view, network: peers, world: world,
@@ -174,7 +182,7 @@ package final class Broker: Sendable {
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage,
             quorum: member.quorum, controller: member.controller,
-            coordinators: coordinators, shares: shares)
+            coordinators: coordinators, shares: shares, archives: partitions.archives)
         let makeHandler = Self.handlers(
             routers, configuration, member.security, partitions.view,
             metrics, world)
@@ -192,6 +200,7 @@ package final class Broker: Sendable {
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)
         compaction.start(beside: moves)
         damage.start()
+        partitions.archives?.use(damage)
         heartbeats =
             configuration.canHavePeers
             ? Heartbeats(
@@ -216,7 +225,7 @@ package final class Broker: Sendable {
         self.epoch = epoch
         self.member = member
         self.compaction = compaction
-        self.metrics = metrics
+        (self.metrics, self.bucket) = (metrics, bucket)
     }
 
     /// Answers what is under way, closes connections, flushes the logs and marks them clean.
@@ -235,6 +244,7 @@ package final class Broker: Sendable {
         coordinators.stop()
         shares.stop()
         longPolls.end()
+        bucket?.close()
         network.shutdown(drainMilliseconds: 2000)
         member.stop()
         storage.acceptSoleLosses(view.now.image)

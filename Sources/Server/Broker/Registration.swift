@@ -66,6 +66,13 @@ struct Registration: Sendable {
         ask(first, done) { _ in assign(rest, done, then: next) }
     }
 
+    private var missingBucket: String? {
+        guard configuration.archive == nil, SupportedFeatures.hasArchives(member.feed.image) else {
+            return nil
+        }
+        return "the cluster uses tiered storage, so this broker needs remote.storage.url too"
+    }
+
     /// - Parameter refused: since when another process seems to be this broker.
     private func register(
         _ done: @escaping Done, refused: MonotonicTime? = nil,
@@ -81,7 +88,7 @@ struct Registration: Sendable {
                 next(BrokerEpoch(response.brokerEpoch))
             case .unsupportedVersion:
                 let reason = SupportedFeatures.unsupported(in: member.feed.image)
-                    .map(SupportedFeatures.refusal)
+                    .map(SupportedFeatures.refusal) ?? missingBucket
                 done(
                     .failure(
                         .metadata("the controller refused this broker: \(reason ?? "\(code)")")))
@@ -179,7 +186,7 @@ struct Registration: Sendable {
             storage.hasAll(of: $0) && !storage.hasLoss ? $0.epoch : nil
         }
         request.previousBrokerEpoch = (last ?? .none).rawValue
-        request.features = SupportedFeatures.all.map { .init($0) }
+        request.features = configuration.supportedFeatures.map { .init($0) }
         if configuration.sendsKeepAlives {
             request.features.append(
                 .with { ($0.name, $0.maxSupportedVersion) = (BrokerSilences.featureName, 1) })

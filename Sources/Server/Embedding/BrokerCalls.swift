@@ -11,13 +11,15 @@ internal import Synchronization
 struct LocalBroker: Sendable {
     let view: CurrentView
     let controller: any ControllerAccess
+    /// nil without a bucket.
+    let archives: ArchiveService?
     /// One for each event loop.
     let routes: [LocalRoute]
 
     init(_ broker: Broker) {
         let view = broker.view
         self.view = view
-        controller = broker.member.channel
+        (controller, archives) = (broker.member.channel, broker.archives)
         routes = broker.network.loops.enumerated().map { number, loop in
             LocalRoute(
                 broker.routers[min(number, broker.routers.count - 1)].unrestricted(),

@@ -53,13 +53,34 @@ final class DeclaredSettings: ConfigurationSchema {
         case .topic:
             ConfigurationRules.validateTopic(
                 overrides: configuration.dictionary, broker: broker)
+                ?? ConfigurationRules.validateTiering(
+                    overrides: configuration.dictionary, layers: image.layers(of: broker))
         case .group:
             ConfigurationRules.validateGroup(own: configuration.dictionary, broker: broker)
                 ?? deadLetterProblem(with: configuration, on: resource, in: image)
         case .broker:
             ConfigurationRules.validateBroker(
                 image.layers(of: broker, with: configuration, on: resource))
+                ?? compactionProblem(with: configuration, in: image)
         case .brokerLogger, .clientMetrics: nil
+        }
+    }
+
+    /// A broker's default must not make a tiered topic compacted.
+    private func compactionProblem(
+        with configuration: ResourceConfiguration, in image: MetadataImage
+    ) -> String? {
+        guard let policy = configuration["log.cleanup.policy"],
+            ConfigurationText.list(policy).contains("compact")
+        else { return nil }
+        let tiered = image.topicsByName.first { topic in
+            topic.archive != nil
+                && image.configuration(of: ConfigResource(.topic, topic.name))["cleanup.policy"]
+                    == nil
+        }
+        return tiered.map {
+            "log.cleanup.policy=\(policy) would compact the tiered topic \($0.name): set its "
+                + "cleanup.policy=delete first"
         }
     }
 

@@ -110,6 +110,7 @@ final class MetadataMember: Sendable {
                 of: configuration.nodeID,
                 at: endpoints.isEmpty ? listeners.map { .init($0) } : endpoints,
                 securityProtocol: configuration.addresses.securityProtocol(of:),
+                features: configuration.supportedFeatures,
                 feed: feed, channel: channel, loop: companion.loops[0], random: world.random)
         presence?.start { [quorum] image in
             quorum.loop.execute {
@@ -180,7 +181,7 @@ extension ControllerSettings {
             internalTopics: configuration.coordinatorTopics,
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
             initialCredentials: features.credentials,
-            supportedFeatures: SupportedFeatures.all)
+            supportedFeatures: SupportedFeatures.all(withArchives: true))
         isAlone = !configuration.canHavePeers
     }
 }
@@ -248,5 +249,10 @@ extension MetadataMember: ClusterControl {
     func send(
         _ request: AssignReplicasToDirsRequest,
         _ completion: @escaping @Sendable (Result<AssignReplicasToDirsResponse, Refusal>) -> Void
+    ) { channel.ask(request, completion) }
+
+    func send(
+        _ request: AlterArchivesRequest,
+        _ completion: @escaping @Sendable (Result<AlterArchivesResponse, Refusal>) -> Void
     ) { channel.ask(request, completion) }
 }
