@@ -105,10 +105,10 @@ let package = Package(
         module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
         module("CoordinatorShards", ["ApusMetadata", "ApusPatterns"]),
         module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
-        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusLogEngine"]),
+        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusArchive"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
-        module("Server", ["ApusMetrics", "ApusConsole", "ApusZooKeeper", "LogCore"]),
+        module("Server", ["ApusMetrics", "ApusConsole", "ApusZooKeeper", "ApusS3", "LogCore"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(
@@ -235,6 +235,7 @@ let package = Package(
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
+        tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.

@@ -1,0 +1,125 @@
+import ApusLogEngine
+import ApusMetadata
+import ApusPrimitives
+import ApusRecordFormat
+import ApusTestSupport
+import ApusWireProtocol
+import Testing
+
+@testable import ApusReplication
+@testable import ApusServer
+
+@Suite("Replicas continue the archive") struct TieredReplicaTests {
+    private func assign(_ replicas: [Int32], in cluster: TieredCluster) async throws {
+        var request = AlterPartitionReassignmentsRequest()
+        (request.timeoutMs, request.topics) = (HangDeadline.requestMilliseconds, [.init()])
+        (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
+        request.topics[0].partitions[0].replicas = replicas
+        #expect(try await cluster.send(request, 0).responses[0].partitions[0].errorCode == 0)
+        try await cluster.eventually("reassigned") {
+            let leader = try cluster.view(Int(replicas[0])).image.topic(named: "t")?.partitions[0]
+            return leader?.isr.map(\.rawValue).sorted() == replicas.sorted()
+                && leader?.replicas.count == replicas.count
+        }
+    }
+
+    @Test("a new replica copies only the tail, and leads with the archive's producers and epochs")
+    func newReplica() async throws {
+        try await TieredCluster.run(nodes: 2, ["log.local.retention.bytes": "-1"]) { cluster in
+            try await cluster.create("t")
+            try await cluster.produce(batch(0, producer: 5), to: "t")
+            try await cluster.produce(batch(1, producer: 7, inTransaction: true), to: "t")
+            try await cluster.write(2..<30, to: "t")
+            try await cluster.eventually("archived") { try cluster.head(of: "t")?.end == Offset(30) }
+            try await cluster.set(["remote.log.copy.disable": "true"], of: "t")
+            try await cluster.write(30..<33, to: "t")
+            try await assign([2], in: cluster)
+            try await cluster.eventually("2 leads") { try cluster.view(2).partition("t", 0).isLeading }
+
+            let log = try cluster.log(of: "t", on: 2)
+            #expect(try log.logStartOffset == Offset(30))
+            #expect(try log.leaderEpoch(of: .zero) == LeaderEpoch(0))
+            #expect(try await cluster.produce(batch(0, producer: 5), to: "t", on: 2).baseOffset == 0)
+            #expect(try await cluster.read("t", committed: true, on: 2) == [0])
+            try await cluster.endTransaction(of: 7, in: "t", commits: false, on: 2)
+            #expect(try await cluster.read("t", committed: true, on: 2) == [0] + Array(2..<33))
+        }
+    }
+
+    @Test("a replica that was away installs, as a follower and as the winner of an unclean election")
+    func laggingReplica() async throws {
+        try await TieredCluster.run(nodes: 3) { cluster in
+            try await cluster.create("t", on: [2, 3])
+            try await cluster.write(0..<2, to: "t", on: 2)
+            try await cluster.set(["local.retention.bytes": "-1"], of: "t")
+            try await cluster.write(2..<4, to: "t", on: 2)
+            await cluster.stop(3)
+            try await cluster.set(["local.retention.bytes": "0"], of: "t")
+            try await cluster.write(4..<20, to: "t", on: 2)
+            try await cluster.evict("t", on: 2)
+            try await cluster.start(3)
+            try await cluster.eventually("3 is in sync") {
+                try cluster.view().image.topic(named: "t")?.partitions[0].isr.count == 2
+            }
+            #expect(try cluster.log(of: "t", on: 3).logStartOffset == Offset(20))
+
+            await cluster.stop(3)
+            try await cluster.write(20..<40, to: "t", on: 2)
+            try await cluster.evict("t", on: 2)
+            await cluster.stop(2)
+            try cluster.breakBucket()
+            try await cluster.start(3)
+            var election = ElectLeadersRequest()
+            (election.electionType, election.topicPartitions) = (1, nil)
+            try await cluster.eventually("3 is elected") {
+                _ = try await cluster.send(election, 2)
+                return try cluster.view(3).partition("t", 0).isLeading
+            }
+            // It would use archived offsets again.
+            let refused = try await cluster.produce(batch(40), to: "t", on: 3).errorCode
+            #expect(refused == ErrorCode.notLeaderOrFollower.rawValue)
+            try cluster.mendBucket()
+            try await cluster.eventually("3 takes writes") {
+                try await cluster.produce(batch(40), to: "t", on: 3).errorCode == 0
+            }
+            #expect(try await cluster.read("t", on: 3) == Array(0...40))
+        }
+    }
+
+    @Test("a leader adopts the uploads that its metadata has lost")
+    func lostMetadata() async throws {
+        try await TieredCluster.run { cluster in
+            try await cluster.create("t")
+            try await cluster.write(0..<10, to: "t")
+            try await cluster.evict("t")
+            await cluster.stop(1)
+            let files = PosixFileSystem()
+            let metadata = cluster.directory + "/1a/__cluster_metadata-0"
+            let old = try files.list(metadata).map { name in
+                (name, try files.readAll(metadata + "/" + name, limit: 1 << 24))
+            }
+            let points = cluster.directory + "/1a/recovery-point-offset-checkpoint"
+            let oldPoints = try files.readAll(points, limit: 1 << 20)
+            try await cluster.start(1)
+            try await cluster.write(10..<30, to: "t")
+            try await cluster.evict("t")
+            await cluster.stop(1)
+            for name in try files.list(metadata) { try files.remove(metadata + "/" + name) }
+            for (name, bytes) in old { try files.replace(metadata + "/" + name, with: bytes) }
+            try files.replace(points, with: oldPoints)
+            try await cluster.start(1)
+            try await cluster.eventually("adopted") {
+                // A catalog from the lost time looks like another cluster's.
+                if try cluster.view().image.archiveFolder?.state == .halted {
+                    let resume = ManageArchiveRequest.with {
+                        $0.command = ArchiveCommand.resume.rawValue
+                    }
+                    _ = try await cluster.send(resume, 0)
+                }
+                return try cluster.head(of: "t")?.end == Offset(30)
+            }
+            try await cluster.write(30..<32, to: "t")
+            #expect(try await cluster.read("t") == Array(0..<32))
+        }
+    }
+}
