@@ -34,7 +34,8 @@ import Testing
         let log = try directory.createLog(
             id, topicID: UUID128(high: 3, low: 3), configuration: configuration)
         for (number, epoch) in epochs.enumerated() {
-            let bytes = try batch(number, producer: number == 1 ? 7 : nil, inTransaction: number == 1)
+            let bytes = try batch(
+                number, producer: number == 1 ? 7 : nil, inTransaction: number == 1)
             try log.append(bytes, leaderEpoch: LeaderEpoch(epoch), now: Timestamp(time(of: 0)))
         }
         log.highWatermark = Offset(Int64(epochs.count))

@@ -92,9 +92,12 @@ extension TieredCluster {
         async throws
     {
         var marker = WriteTxnMarkersRequest.WritableTxnMarker()
-        (marker.producerId, marker.transactionResult, marker.topics) = (producer, commits, [.init()])
+        (marker.producerId, marker.transactionResult, marker.topics) = (
+            producer, commits, [.init()]
+        )
         (marker.topics[0].name, marker.topics[0].partitionIndexes) = (topic, [0])
-        let response = try await send(WriteTxnMarkersRequest.with { $0.markers = [marker] }, 1, to: id)
+        let response = try await send(
+            WriteTxnMarkersRequest.with { $0.markers = [marker] }, 1, to: id)
         #expect(response.markers[0].topics[0].partitions[0].errorCode == 0)
     }
 
@@ -107,7 +110,9 @@ extension TieredCluster {
         request.isolationLevel = committed ? 1 : 0
         request.topics = places.messages { topic, place in
             (topic.topic, topic.partitions) = (place.topic, [.init()])
-            (topic.partitions[0].partition, topic.partitions[0].fetchOffset) = (place.index, place.offset)
+            (topic.partitions[0].partition, topic.partitions[0].fetchOffset) = (
+                place.index, place.offset
+            )
             topic.partitions[0].partitionMaxBytes = 300
         }
         return try await send(request, 12, to: id).responses.flatMap(\.partitions)
@@ -129,7 +134,9 @@ extension TieredCluster {
             var batches = RecordBatches(data.bytes)
             while let batch = try batches.next() {
                 next = batch.header.nextOffset.rawValue
-                guard try aborted.admits(batch), !batch.header.attributes.isControl else { continue }
+                guard try aborted.admits(batch), !batch.header.attributes.isControl else {
+                    continue
+                }
                 var records = try batch.records(decompressionLimit: 1 << 20)
                 numbers += try records.rest().compactMap { $0.value?.text.flatMap { Int($0) } }
             }

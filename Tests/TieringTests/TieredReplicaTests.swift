@@ -30,23 +30,29 @@ import Testing
             try await cluster.produce(batch(0, producer: 5), to: "t")
             try await cluster.produce(batch(1, producer: 7, inTransaction: true), to: "t")
             try await cluster.write(2..<30, to: "t")
-            try await cluster.eventually("archived") { try cluster.head(of: "t")?.end == Offset(30) }
+            try await cluster.eventually("archived") {
+                try cluster.head(of: "t")?.end == Offset(30)
+            }
             try await cluster.set(["remote.log.copy.disable": "true"], of: "t")
             try await cluster.write(30..<33, to: "t")
             try await assign([2], in: cluster)
-            try await cluster.eventually("2 leads") { try cluster.view(2).partition("t", 0).isLeading }
+            try await cluster.eventually("2 leads") {
+                try cluster.view(2).partition("t", 0).isLeading
+            }
 
             let log = try cluster.log(of: "t", on: 2)
             #expect(try log.logStartOffset == Offset(30))
             #expect(try log.leaderEpoch(of: .zero) == LeaderEpoch(0))
-            #expect(try await cluster.produce(batch(0, producer: 5), to: "t", on: 2).baseOffset == 0)
+            #expect(
+                try await cluster.produce(batch(0, producer: 5), to: "t", on: 2).baseOffset == 0)
             #expect(try await cluster.read("t", committed: true, on: 2) == [0])
             try await cluster.endTransaction(of: 7, in: "t", commits: false, on: 2)
             #expect(try await cluster.read("t", committed: true, on: 2) == [0] + Array(2..<33))
         }
     }
 
-    @Test("a replica that was away installs, as a follower and as the winner of an unclean election")
+    @Test(
+        "a replica that was away installs, as a follower and as the winner of an unclean election")
     func laggingReplica() async throws {
         try await TieredCluster.run(nodes: 3) { cluster in
             try await cluster.create("t", on: [2, 3])

@@ -31,7 +31,8 @@ import Testing
                 #expect((archive != nil) == isTiered, "\(name)")
             }
             #expect(try await cluster.set(["cleanup.policy": "compact"], of: "plain") != nil)
-            #expect(try await cluster.set(["log.cleanup.policy": "compact"], of: "", .broker) != nil)
+            #expect(
+                try await cluster.set(["log.cleanup.policy": "compact"], of: "", .broker) != nil)
             var replace = AlterConfigsRequest()
             replace.resources = [.with { ($0.resourceType, $0.resourceName) = (2, "plain") }]
             #expect(try await cluster.send(replace, 2).responses[0].errorCode == 0)
@@ -91,10 +92,14 @@ import Testing
             // This age reaches back before 1970.
             let limits = ["retention.bytes": "\(30 * size)", "retention.ms": "\(Int64.max)"]
             try await cluster.set(["remote.storage.enable": "true"], of: "t")
-            try await cluster.eventually("archived") { try cluster.head(of: "t")?.end == Offset(50) }
+            try await cluster.eventually("archived") {
+                try cluster.head(of: "t")?.end == Offset(50)
+            }
             #expect(try await cluster.offset(at: -2, of: "t") == 2)
             try await cluster.set(limits, of: "t")
-            try await cluster.eventually("trimmed") { try await cluster.offset(at: -2, of: "t") > 2 }
+            try await cluster.eventually("trimmed") {
+                try await cluster.offset(at: -2, of: "t") > 2
+            }
             let start = try await cluster.offset(at: -2, of: "t")
             #expect((10...20).contains(start))
             #expect(try await cluster.read("t", from: start) == Array(Int(start)..<50))

@@ -90,7 +90,8 @@ extension LogContents {
         let first = max(startOffset, archived.entries.first?.start ?? end)
         let borders = [first] + (epochs.entries + archived.entries).map(\.start)
         let differing = borders.filter {
-            $0 >= first && $0 < min(end, endOffset) && epochs.epoch(of: $0) != archived.epoch(of: $0)
+            $0 >= first && $0 < min(end, endOffset)
+                && epochs.epoch(of: $0) != archived.epoch(of: $0)
         }
         return differing.min()
     }

@@ -92,7 +92,8 @@ extension Log {
                 guard contents.mayEvict(under: head),
                     let count = contents.segmentIndex(for: min(target, durable))
                 else { return (0, 0) }
-                contents.startOffset = max(contents.startOffset, contents.segments[count].baseOffset)
+                contents.startOffset = max(
+                    contents.startOffset, contents.segments[count].baseOffset)
                 return (count, contents.segments[..<count].reduce(0) { $0 + $1.size })
             }
             if count > 0 { try deleteOldest(count) }
@@ -114,7 +115,8 @@ extension Log {
                 end = min(end, contents.endOffset)
                 var count = try contents.countDeletable(
                     now: now, byAge: true, highWatermark: end, local)
-                if count == contents.segments.count, try !contents.rollForDeletion(now: now, local) {
+                if count == contents.segments.count, try !contents.rollForDeletion(now: now, local)
+                {
                     count -= 1
                 }
                 return count > 0 ? contents.segments[count].baseOffset : nil

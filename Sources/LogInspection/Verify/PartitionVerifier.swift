@@ -118,7 +118,9 @@ struct PartitionVerifier {
         if layout.hasMetadata {
             try check.partitionMetadata(layout.directory + "/" + PartitionMetadata.fileName)
         }
-        if layout.hasArchiveFile { try check.archive(layout.directory + "/" + ArchiveFile.fileName) }
+        if layout.hasArchiveFile {
+            try check.archive(layout.directory + "/" + ArchiveFile.fileName)
+        }
         if layout.hasQuorumState {
             try check.text(layout.directory + "/quorum-state", beginningWith: "{")
         }

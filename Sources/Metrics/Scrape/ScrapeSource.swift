@@ -63,7 +63,8 @@ struct ScrapeSource: MetricsSource {
             transactionFamilies(transactions), shareCoordinatorFamilies(shares),
             shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
-            shareLeaderFamilies(), archiveFamilies(view.image), processFamilies(ProcessUsage(world.files)),
+            shareLeaderFamilies(), archiveFamilies(view.image),
+            processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }
     }

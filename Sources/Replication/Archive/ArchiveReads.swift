@@ -177,7 +177,9 @@ final class ArchiveReads: Sendable {
         let entry = state.withLock { state -> Entry? in
             state.loadingCount -= 1
             guard var entry = state.entries[key] else { return nil }
-            (entry.isLoading, entry.wasTaken, entry.result, entry.since) = (false, false, result, now)
+            (entry.isLoading, entry.wasTaken, entry.result, entry.since) = (
+                false, false, result, now
+            )
             state.entries[key] = entry
             if !entry.hasFailed { state.held.append(key) }
             return entry

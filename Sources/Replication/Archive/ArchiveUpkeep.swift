@@ -50,7 +50,9 @@ struct ArchiveUpkeep: Sendable {
             if mayEvict { result.evictedBytes += makeRoom(in: directory) }
         }
         // Eviction has withdrawn the inventory. Housekeeping reports a failure.
-        if result.evictedBytes > 0 { for one in storage.directories { try? one.writeCheckpoints() } }
+        if result.evictedBytes > 0 {
+            for one in storage.directories { try? one.writeCheckpoints() }
+        }
         return result
     }
 

@@ -72,8 +72,9 @@ package final class Bucket: Sendable {
     }
 
     /// Has the controller raise an archive's start. The head shows when it has.
-    func trim(_ partition: Partition, of archive: UUID128, in epoch: LeaderEpoch, _ trim: ArchiveTrim)
-    {
+    func trim(
+        _ partition: Partition, of archive: UUID128, in epoch: LeaderEpoch, _ trim: ArchiveTrim
+    ) {
         let head = ArchiveHead(
             archive: archive, version: trim.version, start: trim.start, size: trim.size,
             oldest: trim.oldest)

@@ -92,7 +92,8 @@ final class TieredPartitions {
         led.removeValue(forKey: id)?.stop()
         guard let generation else { return }
         led.insert(
-            LedArchive(partition, in: generation, archive: tier.id, bucket: bucket, appends: appends),
+            LedArchive(
+                partition, in: generation, archive: tier.id, bucket: bucket, appends: appends),
             forKey: id)
     }
 

@@ -124,7 +124,8 @@ extension Partition {
             }
             try log.install(archive)
             context.bucket?.installCount.add(1, ordering: .relaxed)
-            context.bucket?.world.log(.info, "log \(id) continues its archive at offset \(head.end)")
+            context.bucket?.world.log(
+                .info, "log \(id) continues its archive at offset \(head.end)")
         }
     }
 }

@@ -44,7 +44,9 @@ extension Partition {
                 minOneBatch: minOneBatch)
         }
         let isCommitted = isolation == .committed
-        let end = isCommitted ? min(found.highWatermark, found.slice.lastStableOffset) : found.highWatermark
+        let end =
+            isCommitted
+            ? min(found.highWatermark, found.slice.lastStableOffset) : found.highWatermark
         guard offset < end, maxBytes > 0 || minOneBatch else { return found }
         var request = ArchiveRead(from: offset, maxBytes: maxBytes)
         (request.upTo, request.isCommitted) = (end, isCommitted)
@@ -144,7 +146,8 @@ extension Partition {
         guard let bucket = context.bucket, let head = tier?.head,
             let archive = bucket.archive(of: self, head)
         else { return done(.success(local)) }
-        let finish: @Sendable (Result<TimestampedOffset?, ArchiveError>) -> Void = { [self] result in
+        let finish: @Sendable (Result<TimestampedOffset?, ArchiveError>) -> Void = {
+            [self] result in
             switch result {
             case .failure(let error):
                 done(.failure(bucket.refusal("search the archive of \(id)", error)))
@@ -162,6 +165,7 @@ extension Partition {
         if time == -3 { return bucket.reader.maxTimestamp(in: archive, then: finish) }
         // The search of the disk has covered everything from here on.
         let stored = (try? currentLog.logStartOffset) ?? head.end
-        bucket.reader.offset(forTimestamp: Timestamp(time), below: stored, in: archive, then: finish)
+        bucket.reader.offset(
+            forTimestamp: Timestamp(time), below: stored, in: archive, then: finish)
     }
 }

@@ -202,7 +202,8 @@ extension Partition {
                 if let tier = state.tier {
                     let start = try state.log.earliestOffset
                     if target > start {
-                        context.bucket?.trim(self, of: tier.id, in: epoch, ArchiveTrim(start: target))
+                        context.bucket?.trim(
+                            self, of: tier.id, in: epoch, ArchiveTrim(start: target))
                     }
                     return (max(start, target), epoch)
                 }

@@ -139,7 +139,8 @@ extension Partition {
             do throws(LogError) {
                 try startEpochIfDue(&state)
                 if let end = try divergence(of: log, from: offset, lastEpoch) {
-                    let empty = try log.read(from: try log.logEndOffset, maxBytes: 0, minOneBatch: false)
+                    let empty = try log.read(
+                        from: try log.logEndOffset, maxBytes: 0, minOneBatch: false)
                     return PartitionSlice(
                         slice: empty, highWatermark: try highWatermark(&state), diverging: end)
                 }

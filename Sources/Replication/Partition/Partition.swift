@@ -76,7 +76,8 @@ package final class Partition: Sendable {
         isElected = Atomic(machine.isLeading)
         log.noteArchive(tier?.id, head: tier?.head)
         state = Guarded(
-            State(machine: machine, log: log, configuration: configuration, tier: tier), rank: .partition)
+            State(machine: machine, log: log, configuration: configuration, tier: tier),
+            rank: .partition)
     }
 
     deinit { context.tokenMemory.take(-state.withLock { $0.verifications.taken }) }

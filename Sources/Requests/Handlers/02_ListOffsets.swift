@@ -31,7 +31,9 @@ struct ListOffsetsHandler: RequestHandler {
         }
         // A replica that nobody has used since the start opens its log first.
         let opensLogs = request.replicaId == ListOffsetsRequest.debuggingReplicaID
-        if !readsBatches, !opensLogs, let found = find(request) { return call.answer(found.response) }
+        if !readsBatches, !opensLogs, let found = find(request) {
+            return call.answer(found.response)
+        }
         call.connection.loop.enter { [self] in
             let isTaken = call.connection.carryOut(
                 call.slot, with: request, in: background, .requests
@@ -91,7 +93,8 @@ struct ListOffsetsHandler: RequestHandler {
 }
 
 extension ListOffsetsResponse.ListOffsetsPartitionResponse {
-    mutating func report(_ found: ListedOffset?, to asked: ListOffsetsRequest.ListOffsetsPartition) {
+    mutating func report(_ found: ListedOffset?, to asked: ListOffsetsRequest.ListOffsetsPartition)
+    {
         guard let found else { return }
         (offset, timestamp) = (found.offset.rawValue, found.timestamp.rawValue)
         leaderEpoch = found.leaderEpoch.rawValue

@@ -87,7 +87,8 @@ struct Registration: Sendable {
                 }
                 next(BrokerEpoch(response.brokerEpoch))
             case .unsupportedVersion:
-                let reason = SupportedFeatures.unsupported(in: member.feed.image)
+                let reason =
+                    SupportedFeatures.unsupported(in: member.feed.image)
                     .map(SupportedFeatures.refusal) ?? missingBucket
                 done(
                     .failure(

@@ -147,7 +147,8 @@ extension MigrationSurvey {
             return .note(.topic, problem, "Apus ignores it. Remove it with 'apus config unset'.")
         }
         return .blocker(
-            .topic, problem, "Apus would use its default instead. Change it with 'apus config set'.")
+            .topic, problem, "Apus would use its default instead. Change it with 'apus config set'."
+        )
     }
 
     // MARK: Stopping one node at a time
