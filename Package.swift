@@ -49,6 +49,7 @@ let package = Package(
         .library(name: "ApusEventsNode", targets: ["ApusEventsNode"]),
         .executable(name: "brokerd", targets: ["brokerd"]),
         .executable(name: "controllerd", targets: ["controllerd"]),
+        .executable(name: "gatewayd", targets: ["gatewayd"]),
         .executable(name: "apus", targets: ["apus"]),
         .executable(name: "wiregen", targets: ["ApusWiregen"]),
         .executable(name: "simulate", targets: ["ApusSimulate"]),
@@ -125,12 +126,15 @@ let package = Package(
                 "ApusCodecs", "ApusPrimitives", "ApusHealth", "ApusRequesting",
             ]),
 
+        module("Gateway", ["ApusClient", "ApusSchemas", "ApusJSONText", "ApusAccessControl"]),
+
         module("Events", ["LogCore"]),
         module("EventsClient", ["ApusEvents", "ApusClient"]),
         module("EventsNode", ["ApusEventsClient", "ApusServer"]),
 
         executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
         executable("controllerd", ["ApusServer", "CApusOldGlibc"]),
+        executable("gatewayd", ["ApusGateway", "CApusOldGlibc"]),
         executable("ApusWiregen", [], path: "Sources/wiregen"),
         executable(
             "apus",
@@ -144,7 +148,7 @@ let package = Package(
             [
                 "ApusSimulation", "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol",
                 "ApusSecurity", "ApusRecordFormat", "ApusS3",
-                "ApusPrimitives",
+                "ApusPrimitives", "ApusGateway",
             ], path: "Sources/simulate"),
         executable(
             "ApusBenchmarks",
@@ -236,6 +240,7 @@ let package = Package(
             ]),
         tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
         tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
+        tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.

@@ -39,6 +39,8 @@ struct ImportTests {
         "Metrics": ["Requests"],
         "Server": ["Metrics", "Console", "ZooKeeper", "S3", "LogCore"],
         "Client": ["Requesting", "Networking", "RecordFormat", "Codecs", "Health"],
+        "Gateway": ["Client", "Schemas", "JSONText", "AccessControl"],
+        "gatewayd": ["Gateway"],
         "Events": ["LogCore"],
         "EventsClient": ["Events", "Client"],
         "EventsNode": ["EventsClient", "Server"],
@@ -54,7 +56,7 @@ struct ImportTests {
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Security", "Primitives", "S3",
+            "Security", "Primitives", "S3", "Gateway",
         ],
         "wiregen": [],
         "Benchmarks": [

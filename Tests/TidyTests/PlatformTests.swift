@@ -33,7 +33,9 @@ struct PlatformTests {
 
     @Test("a library imports the C library only in its folder Posix")
     func imports() {
-        let programs = ["brokerd", "controllerd", "apus", "simulate", "wiregen", "Benchmarks"]
+        let programs = [
+            "brokerd", "controllerd", "gatewayd", "apus", "simulate", "wiregen", "Benchmarks",
+        ]
         let system = ["Glibc", "Musl", "Darwin", "CApusPlatform"]
         let files = SourceTree.shipped.filter { file in
             !(programs + ["Simulation"]).contains(file.module)
@@ -66,7 +68,8 @@ struct PlatformTests {
             #expect(
                 try linked(by: library).isDisjoint(with: ["CApusOldGlibc", "CApusAllocations"]))
         }
-        for program in ["brokerd", "controllerd", "apus"] {
+        #expect(try linked(by: "gatewayd").isDisjoint(with: ["ApusMetadata", "ApusLogEngine"]))
+        for program in ["brokerd", "controllerd", "gatewayd", "apus"] {
             #expect(try linked(by: program).isSuperset(of: ["CApusOldGlibc", "CApusTLS"]))
         }
     }

@@ -62,6 +62,8 @@ struct TidyTests {
                 && file.module != "SchemaClient"
                 && file.path != "Sources/Codecs/CodecPreparation.swift"
                 && file.path != "Sources/Codecs/CodecError.swift"
+                // The gateway is a program on the client's API.
+                && (file.module != "Gateway" || file.components.contains("Machine"))
                 && !file.components.contains("Embedded")
                 && !file.components.contains("Embedding")
                 // The programs that the simulator runs on the client's API.

@@ -1,0 +1,250 @@
+internal import ApusJSONText
+internal import ApusPrimitives
+internal import ApusSchemas
+
+/// The settings that decide what the registry accepts.
+struct RegistryRules: Sendable {
+    let parser: any SchemaParser
+    var defaultLevel = CompatibilityLevel.backward
+    var allowsModeChanges = true
+    var isReadOnly = false
+}
+
+/// Compares one submission with one state. It parses the text only when bytes do not decide, and all
+/// its work shares one budget.
+struct Candidate {
+    /// How far two schemas may differ and still count as the same.
+    enum Tolerance: Comparable {
+        /// In layout.
+        case printed
+        /// Also in the order of what has no order.
+        case normalized
+        /// Also in what Java's generated classes add.
+        case lookup
+    }
+
+    let subject: Subject
+    /// With its references pinned.
+    let source: SchemaSource
+    /// What a new version would carry, apart from its own number.
+    let annotations: Annotations
+    let config: JSONMembers
+    private let given: Annotations
+    private let normalizes: Bool
+    private let state: RegistryState
+    private let rules: RegistryRules
+    private var budget = SchemaBudget()
+    private var parsed: (any SchemaForms)?
+
+    init(_ submission: Submission, in state: RegistryState, rules: RegistryRules)
+        throws(RegistryError)
+    {
+        let subject = submission.subject
+        let config = state.config(for: subject, defaultLevel: rules.defaultLevel)
+        let latest = state.latest(of: subject)?.schema
+        var source = submission.source
+        if source.text.isEmpty {
+            guard let previous = latest?.source else { throw RegistryError(42201, "Empty schema") }
+            source = previous
+        }
+        for place in source.references.indices where source.references[place].version == -1 {
+            let target = Subject(source.references[place].subject, near: subject)
+            source.references[place].version = state.latest(of: target)?.number ?? -1
+        }
+        normalizes = submission.normalizes || config["normalize"]?.flag == true
+        if normalizes { source.references.sort() }
+        var own = submission.annotations
+        if submission.id == nil {
+            own.metadata = own.metadata ?? latest?.annotations.metadata
+            own.ruleSet = own.ruleSet ?? latest?.annotations.ruleSet
+            let under = try Annotations(
+                metadata: config["defaultMetadata"], ruleSet: config["defaultRuleSet"])
+            let over = try Annotations(
+                metadata: config["overrideMetadata"], ruleSet: config["overrideRuleSet"])
+            own = under.overridden(by: own).overridden(by: over)
+        }
+        (self.subject, self.source, self.config) = (subject, source, config)
+        (annotations, given) = (own, submission.annotations)
+        (self.state, self.rules) = (state, rules)
+    }
+
+    mutating func forms() throws(RegistryError) -> any SchemaForms {
+        if let parsed { return parsed }
+        do {
+            let forms = try rules.parser.parse(source, near: subject, in: state, budget: &budget)
+            parsed = forms
+            return forms
+        } catch {
+            throw .invalid(error)
+        }
+    }
+
+    /// The text that a new schema is stored with.
+    mutating func storedText() throws(RegistryError) -> String {
+        normalizes ? try forms().normalized : try forms().printed
+    }
+
+    private mutating func forms(of schema: StoredSchema) throws(SchemaError) -> any SchemaForms {
+        try rules.parser.parse(schema, near: subject, in: state, budget: &budget)
+    }
+
+    // MARK: Identity
+
+    /// The version that a registration would answer with, without writing anything.
+    mutating func registered(id: Int32?, version: Int32?, isDeleted: Bool = false)
+        throws(RegistryError) -> StoredVersion?
+    {
+        let wanted = annotations.with(version: nil)
+        var versions = (state.subjects[subject] ?? []).filter {
+            $0.isDeleted == isDeleted && $0.id == id ?? $0.id
+                && $0.schema.annotations.with(version: nil) == wanted
+        }
+        if let version {
+            let number = version == -1 ? state.latest(of: subject)?.number : version
+            versions.removeAll { $0.number != number }
+        }
+        return try best(among: versions, tolerance: .normalized)
+    }
+
+    /// The answer to a lookup. Metadata and rules count only if the caller gives some.
+    mutating func lookUp(includingDeleted: Bool) throws(RegistryError) -> StoredVersion {
+        let all = try state.versions(of: subject, includingDeleted: includingDeleted)
+        let wanted = [given.with(version: nil), annotations.with(version: nil)]
+        let versions = all.filter {
+            given == Annotations() || wanted.contains($0.schema.annotations.with(version: nil))
+        }
+        if let found = try best(among: versions, tolerance: .lookup) { return found }
+        let own = try forms().schema
+        guard let latest = all.last, let other = try? forms(of: latest.schema) else {
+            throw RegistryError(40403, "Schema not found")
+        }
+        let difference =
+            own.firstDifference(from: other.schema) ?? "only in its references, metadata or rules"
+        throw RegistryError(
+            40403, "Schema not found. It differs from version \(latest.number): \(difference)")
+    }
+
+    /// The closest match, and of equally close ones the newest.
+    private mutating func best(among versions: [StoredVersion], tolerance: Tolerance)
+        throws(RegistryError) -> StoredVersion?
+    {
+        let versions = versions.filter { $0.schema.typeName == source.type.rawValue }
+        if versions.isEmpty { return nil }
+        let words = StoredSchema.wordHash(of: source.text)
+        let exact = versions.last { $0.schema.wordHash == words && $0.schema.source == source }
+        if let exact { return exact }
+        let hash = try forms().lookupForm.exact.hashValue
+        var best: (version: StoredVersion, distance: Tolerance)?
+        for version in versions.reversed() where best?.distance != .printed {
+            let schema = version.schema
+            guard
+                rules.parser.lookupHash(of: schema, near: subject, in: state, budget: &budget)
+                    == hash,
+                let distance = try distance(to: schema), distance <= tolerance
+            else { continue }
+            if best.map({ distance < $0.distance }) ?? true { best = (version, distance) }
+        }
+        // A version that was not compared might be the one.
+        if best == nil, budget.stepsLeft == 0 {
+            throw .tooLarge("comparing it with the subject's versions takes too long; try again")
+        }
+        return best?.version
+    }
+
+    private mutating func distance(to schema: StoredSchema) throws(RegistryError) -> Tolerance? {
+        let own = try forms()
+        guard schema.typeName == source.type.rawValue, let other = try? forms(of: schema) else {
+            return nil
+        }
+        guard targets(of: schema.references) == targets(of: source.references) else {
+            // Java's generated classes have their references written out.
+            let isInlined =
+                source.references.isEmpty && own.lookupForm.exact == other.lookupForm.exact
+            return isInlined ? .lookup : nil
+        }
+        if schema.references == source.references, own.printed.exact == other.printed.exact {
+            return .printed
+        }
+        if own.normalized.exact == other.normalized.exact { return .normalized }
+        return own.lookupForm.exact == other.lookupForm.exact ? .lookup : nil
+    }
+
+    private func targets(of references: [SchemaReference]) -> [SchemaReference] {
+        references.map {
+            let target = Subject($0.subject, near: subject).description
+            return SchemaReference(name: $0.name, subject: target, version: $0.version)
+        }.sorted()
+    }
+
+    /// The id that `new` already has in the context, under any subject.
+    mutating func sharedID(for new: StoredSchema) throws(RegistryError) -> SchemaID? {
+        let hashes = Set([new.wordHash, StoredSchema.wordHash(of: source.text)])
+        let context = subject.context
+        let similar = hashes.flatMap { state.idsByWordHash[$0] ?? [] }.filter {
+            $0.context == context && state.ids[$0]?.schema.annotations == new.annotations
+        }.sorted()
+        if let id = similar.first(where: { state.ids[$0]?.schema.body == new.body }) { return id }
+        for id in similar.prefix(16) {
+            guard let schema = state.ids[id]?.schema, let distance = try distance(to: schema)
+            else { continue }
+            if distance <= (normalizes ? .normalized : .printed) { return id }
+        }
+        return nil
+    }
+
+    /// Whether the schema under an id is this one, for an import.
+    mutating func isSame(as schema: StoredSchema) -> Bool {
+        guard schema.annotations.with(version: nil) == annotations.with(version: nil) else {
+            return false
+        }
+        return schema.source == source || (try? distance(to: schema)).map { $0 < .lookup } == true
+    }
+
+    // MARK: Compatibility
+
+    /// The result of a check. There are messages for warnings too.
+    struct Verdict {
+        var isCompatible = true
+        var messages: [String] = []
+    }
+
+    var level: CompatibilityLevel {
+        let name = config["compatibilityLevel"]?.text?.uppercased()
+        return name.flatMap { CompatibilityLevel(rawValue: $0) } ?? rules.defaultLevel
+    }
+
+    /// - Parameter only: the one version to compare with. nil for those that the level names.
+    mutating func check(against only: StoredVersion? = nil) throws(RegistryError) -> Verdict {
+        let own = try forms().schema
+        if let flaw = own.flaw {
+            // Other registries accept such names, and a subject that has them must go on evolving.
+            let latest = state.latest(of: subject).flatMap { try? forms(of: $0.schema) }
+            if latest?.schema.flaw == nil { throw .invalid(flaw) }
+        }
+        var verdict = Verdict()
+        if level == .none { return verdict }
+        var earlier = only.map { [$0] } ?? (state.subjects[subject] ?? []).filter { !$0.isDeleted }
+        if let group = config["compatibilityGroup"]?.text {
+            let value = annotations.property(group)?.exact
+            earlier.removeAll { $0.schema.annotations.property(group)?.exact != value }
+        }
+        let isLenient = config["compatibilityPolicy"]?.text == "LENIENT"
+        for version in earlier.suffix(level.isTransitive ? .max : 1).reversed() {
+            do throws(SchemaError) {
+                let old = try forms(of: version.schema).schema
+                let problems = try own.problems(
+                    following: old, level: level, isLenient: isLenient, budget: &budget)
+                verdict.messages += problems.map { "version \(version.number): \($0)" }
+                verdict.isCompatible = problems.areCompatible
+            } catch {
+                if error.kind == .tooLarge { throw .invalid(error) }
+                verdict.isCompatible = false
+                verdict.messages.append(
+                    "version \(version.number) cannot be parsed: \(error); delete that version, "
+                        + "or set the subject's level to NONE")
+            }
+            if !verdict.isCompatible { break }
+        }
+        return verdict
+    }
+}

@@ -1,0 +1,87 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// A running gateway: its event loops, its listeners, its clients and its registry.
+///
+/// It listens from `init` on, and the registry answers 503 until it has loaded. `stop` must be called.
+final class Gateway: Sendable {
+    /// How long the registry's requests may take to finish at a stop.
+    private static let drainMilliseconds: Int64 = 10_000
+
+    let registry: Registry?
+    private let settings: GatewaySettings
+    private let kafka: Kafka
+    private let network: EventLoopGroup
+    private let status: StatusRoutes
+    private let server: GatewayServer
+    private let following: Task<Void, Never>
+
+    /// - Parameters:
+    ///   - ready: called once, on any thread, when it answers.
+    ///   - failed: called at most once, on any thread, if it cannot go on.
+    init(
+        _ settings: GatewaySettings, world: World, ready: @escaping @Sendable () -> Void,
+        failed: @escaping @Sendable (String) -> Void
+    ) throws {
+        let kafka = try Kafka(settings.kafka, world: world)
+        let network = try EventLoopGroup(
+            count: settings.threads > 0 ? settings.threads : min(PosixProcess.processorCount, 4),
+            name: "http", world: world,
+            limits: ConnectionLimits(maximum: settings.maximumConnections))
+        let hasRegistry = !settings.registry.isEmpty || settings.recordsUseSchemas
+        let registry = hasRegistry ? try Registry(settings, world: world) : nil
+        let status = StatusRoutes(registry: registry, world: world)
+        let server: GatewayServer
+        do {
+            server = try GatewayServer(
+                settings: settings, kafka: kafka, registry: registry,
+                routes: registry.map { RegistryRoutes(registry: $0) }, status: status,
+                network: network,
+                world: world)
+        } catch {
+            network.shutdown(drainMilliseconds: 0)
+            Task {
+                try? await kafka.close()
+                await registry?.close()
+            }
+            throw error
+        }
+        status.include { server.metrics }
+        (self.settings, self.kafka, self.network) = (settings, kafka, network)
+        (self.registry, self.status, self.server) = (registry, status, server)
+        following = Task {
+            guard let registry else { return ready() }
+            if let failure = await registry.run(loaded: ready) { failed(failure.description) }
+        }
+    }
+
+    var registryURLs: [String] { Self.urls(settings.registry, server.registryEndpoints) }
+    var recordsURLs: [String] { Self.urls(settings.records, server.recordsEndpoints) }
+
+    private static func urls(_ listeners: [GatewayListener], _ bound: [Endpoint]) -> [String] {
+        zip(listeners, bound).map { "\($0.isEncrypted ? "https" : "http")://\($1)" }
+    }
+
+    /// Stops listening, lets requests finish, and ends all threads. Blocks.
+    func stop() {
+        // The registry and the clients run meanwhile, because those requests need them.
+        wait { [server] in await server.stop() }
+        network.shutdown(drainMilliseconds: Self.drainMilliseconds)
+        status.include(nil)
+        following.cancel()
+        wait { [following, kafka] in
+            await following.value
+            try? await kafka.close()
+        }
+    }
+
+    private func wait(for work: @escaping @Sendable () async -> Void) {
+        let done = WakeUp()
+        Task {
+            await work()
+            done.wake()
+        }
+        done.sleep()
+    }
+}

@@ -1,0 +1,103 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// `/health` and `/metrics`. They name no subject and no user, so they need no login.
+final class StatusRoutes: Sendable {
+    private let registry: Registry?
+    private let files: any FileSystem
+    private let others = Guarded<(@Sendable () -> [GatewayMetric])?>(nil)
+
+    init(registry: Registry?, world: World) { (self.registry, files) = (registry, world.files) }
+
+    /// Adds the metrics of a part that is created later. nil lets go of it.
+    func include(_ metrics: (@Sendable () -> [GatewayMetric])?) { others.withLock { $0 = metrics } }
+
+    /// nil for other requests.
+    func response(to request: HTTPRequest) -> HTTPResponse? {
+        guard request.path == "/health" || request.path == "/metrics",
+            request.method == "GET" || request.method == "HEAD"
+        else { return nil }
+        if request.path == "/metrics" {
+            return HTTPResponse(
+                .ok, contentType: "text/plain; version=0.0.4; charset=utf-8", body: Bytes(metrics))
+        }
+        // During an outage it still serves the schemas that it knows, so it should still get requests.
+        let isLoading = registry != nil && registry?.known == nil
+        let text = isLoading ? "loading" : registry?.log.problem == nil ? "ok" : "stale"
+        return HTTPResponse(
+            isLoading ? .unavailable : .ok, contentType: "text/plain", body: Bytes(text + "\n"))
+    }
+
+    private var metrics: String {
+        var text = ""
+        func head(_ name: String, _ help: String, isCounter: Bool) {
+            text += "# HELP \(name) \(help)\n# TYPE \(name) \(isCounter ? "counter" : "gauge")\n"
+        }
+        var all = registryMetrics + (others.withLock { $0 }?() ?? [])
+        all.append(
+            GatewayMetric(
+                name: "apus_build_info", help: "Always 1; the label has the version.",
+                isCounter: false,
+                samples: [("version=\"\(Release.version)\"", 1)]))
+        if let usage = ProcessUsage(files) {
+            let (seconds, rest) = usage.processorHundredths.quotientAndRemainder(dividingBy: 100)
+            head("process_cpu_seconds_total", "Processor time used, in seconds.", isCounter: true)
+            text += "process_cpu_seconds_total \(seconds).\(rest / 10)\(rest % 10)\n"
+            all.append(
+                Self.gauge("process_resident_memory_bytes", "Memory in use.", usage.residentBytes))
+            all.append(
+                Self.gauge("process_open_fds", "Open files and sockets.", usage.openDescriptors))
+        }
+        for metric in all {
+            head(metric.name, metric.help, isCounter: metric.isCounter)
+            for (labels, value) in metric.samples {
+                text += "\(metric.name)\(labels.isEmpty ? "" : "{\(labels)}") \(value)\n"
+            }
+        }
+        return text
+    }
+
+    private static func gauge(_ name: String, _ help: String, _ value: some BinaryInteger)
+        -> GatewayMetric
+    {
+        GatewayMetric(
+            name: name, help: help, isCounter: false, samples: [("", Int64(clamping: value))])
+    }
+
+    private var registryMetrics: [GatewayMetric] {
+        guard let registry else { return [] }
+        let replica = registry.log.snapshot?.replica ?? LogReplica()
+        func counter(
+            _ name: String, _ help: String, _ samples: KeyValuePairs<String, RegistryMeters.Counter>
+        )
+            -> GatewayMetric
+        {
+            GatewayMetric(
+                name: "apus_registry_\(name)_total", help: help, isCounter: true,
+                samples: samples.map { ($0.key, registry.meters[$0.value]) })
+        }
+        return [
+            Self.gauge(
+                "apus_registry_up_to_date", "0 while loading, and while the topic cannot be read.",
+                registry.log.problem == nil ? 1 : 0),
+            Self.gauge("apus_registry_schemas", "Ids in use.", replica.state.ids.count),
+            Self.gauge(
+                "apus_registry_subjects", "Subjects, soft-deleted ones too.",
+                replica.state.subjects.count),
+            Self.gauge(
+                "apus_registry_offset", "The next offset to read in the topic.", replica.position),
+            counter(
+                "catch_ups", "Requests for the end of the topic that readers shared.",
+                ["": .catchUps]),
+            counter(
+                "transactions", "Committed transactions, each with one or more changes.",
+                ["": .transactions]),
+            counter(
+                "write_retries", "Attempts that were fenced or failed, and were repeated.",
+                ["": .retries]),
+            counter(
+                "skipped_records", "Records of the topic that had no effect.",
+                ["reason=\"unreadable\"": .unreadable, "reason=\"id_conflict\"": .idConflicts]),
+        ]
+    }
+}

@@ -1,0 +1,175 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusSchemas
+
+/// The schema registry of one instance. For any thread.
+///
+/// What it knows, it answers from memory. Before it says that something is missing, and for answers
+/// that change, it catches up with the log. While the cluster is down it serves what it knows, and
+/// everything else is `unavailable`.
+final class Registry: Sendable {
+    /// The state that a question is answered from.
+    struct View {
+        let snapshot: SchemaLog.Snapshot
+        /// Whether it has everything that was committed before the question.
+        let isCurrent: Bool
+
+        var state: RegistryState { snapshot.state }
+    }
+
+    let rules: RegistryRules
+    let meters = RegistryMeters()
+    let log: SchemaLog
+    private let writer: RegistryWriter
+    private let kafka: Kafka
+
+    /// Connects to nobody until `run`. It has a client of its own, with short time limits.
+    init(_ settings: GatewaySettings, world: World) throws {
+        var client = settings.kafka
+        client.operationTimeout = .milliseconds(settings.operationMilliseconds)
+        client.requestTimeout = client.operationTimeout
+        client.closeTimeout = .seconds(1)
+        client.producer = ProducerSettings()
+        client.producer.linger = .zero
+        client.producer.maxBlock = client.operationTimeout
+        client.producer.deliveryTimeout = client.operationTimeout
+        client.producer.transactionTimeout = .milliseconds(settings.transactionMilliseconds)
+        kafka = try Kafka(client, world: world)
+        kafka.neverCreate(settings.topic)
+        rules = RegistryRules(
+            parser: ParsedSchemaCache(), defaultLevel: settings.defaultLevel,
+            allowsModeChanges: settings.allowsModeChanges, isReadOnly: settings.isReadOnly)
+        let topic = SchemasTopic(kafka: kafka, settings: settings, log: world.log)
+        log = SchemaLog(topic, meters: meters, clock: world.clock)
+        writer = RegistryWriter(log, rules: rules, meters: meters, world: world)
+    }
+
+    /// Runs until it is cancelled or the topic turns out to be unusable, and closes its client.
+    ///
+    /// - Parameter loaded: called once, when it begins to answer.
+    func run(loaded: @escaping @Sendable () -> Void) async -> UnusableTopic? {
+        let failure = await withTaskGroup { tasks in
+            tasks.addTask { await self.writer.run() }
+            defer { tasks.cancelAll() }
+            return await log.run(loaded: loaded)
+        }
+        await close()
+        return failure
+    }
+
+    /// For a registry that never ran. Nothing waits to be sent, so closing cannot lose anything.
+    func close() async { try? await kafka.close() }
+
+    /// The state as it is, which may be behind. nil while loading.
+    var known: View? { log.snapshot.map { View(snapshot: $0, isCurrent: false) } }
+
+    func loadedView() throws(RegistryError) -> View {
+        guard let known else { throw .unavailable(log.problem ?? "it is loading its schemas") }
+        return known
+    }
+
+    /// Answers a question.
+    ///
+    /// - Parameters:
+    ///   - isFixed: whether an answer, once there is one, stays the same. Then only a failure needs
+    ///     a catch-up.
+    ///   - question: may be asked twice.
+    func read<Answer>(isFixed: Bool, _ question: (View) throws -> Answer)
+        async throws(RegistryError) -> Answer
+    {
+        let known = try loadedView()
+        if isFixed || log.problem != nil, let answer = try? question(known) { return answer }
+        await log.catchUp()
+        let problem = log.problem
+        let view = View(snapshot: try loadedView().snapshot, isCurrent: problem == nil)
+        do { return try question(view) } catch {
+            let error = RegistryError(wrapping: error)
+            if let problem, error.status == 404 { throw .unavailable(problem) }
+            throw error
+        }
+    }
+
+    func change(_ change: Change) async throws(RegistryError) -> ChangeResult {
+        _ = try loadedView()
+        return try await writer.submit(change).get()
+    }
+
+    /// A schema that is already registered does not wait for the writer.
+    func register(_ given: Submission, rights: (any SubjectRights)?) async throws(RegistryError)
+        -> (subject: Subject, version: StoredVersion)
+    {
+        let state = try loadedView().state
+        var submission = given
+        submission.subject = state.resolving(given.subject)
+        try rights?.require(.register, submission, in: state)
+        func registered(in state: RegistryState) -> StoredVersion? {
+            guard var candidate = try? Candidate(submission, in: state, rules: rules) else {
+                return nil
+            }
+            return try? candidate.registered(id: submission.id, version: submission.version)
+        }
+        if registered(in: state) != nil,
+            let version = try await read(isFixed: false, { registered(in: $0.state) })
+        {
+            return (submission.subject, version)
+        }
+        guard case .registered(let version) = try await change(.register(submission)) else {
+            preconditionFailure("a registration was answered like another change")
+        }
+        return (submission.subject, version)
+    }
+}
+
+extension Registry.View {
+    /// The schema with an id. Without a context, and if the default context lacks it, any other
+    /// context counts: first one in which the subject has it.
+    func entry(_ number: Int32, near subject: Subject, rights: (any SubjectRights)?)
+        throws(RegistryError) -> (id: SchemaID, schema: StoredSchema)
+    {
+        var id = SchemaID(number, near: subject)
+        var found = snapshot.state.ids[id]
+        if found == nil, isCurrent, id.context == .defaultContext {
+            let others = state.highestIDs.keys.map { SchemaID(number, near: $0) }
+                .filter { state.ids[$0] != nil }
+            let used = others.first { other in
+                let wanted = Subject(subject.description, near: other.context)
+                return state.ids[other]?.versions.contains { $0.subject == wanted } == true
+            }
+            id = used ?? others.first ?? id
+            found = state.ids[id]
+        }
+        guard let found else { throw .schemaNotFound(number) }
+        guard rights?.allowsReading(found.versions, in: state) ?? true else {
+            throw RegistryError(40301, "User is denied operation Describe on schema \(number)")
+        }
+        return (id, found.schema)
+    }
+
+    func entry(_ guid: SchemaGUID, rights: (any SubjectRights)?) throws(RegistryError)
+        -> (id: SchemaID, schema: StoredSchema)
+    {
+        var failure = RegistryError.schemaNotFound(guid)
+        for id in snapshot.state.idsByGUID[guid.value] ?? [] {
+            do { return try entry(id.number, near: id.context, rights: rights) } catch {
+                failure = error
+            }
+        }
+        throw failure
+    }
+
+    /// A version of a subject, or of the one that it is an alias of.
+    func version(
+        _ number: Int32?, of given: Subject, includingDeleted: Bool = false,
+        rights: (any SubjectRights)?
+    ) throws(RegistryError) -> (subject: Subject, version: StoredVersion) {
+        let subject = snapshot.state.resolving(given)
+        if let rights,
+            number.map({ rights.allowsReading([VersionKey(subject, $0)], in: state) }) != true
+        {
+            try rights.require(.read, subject)
+        }
+        let version = try snapshot.state.version(
+            number, of: subject, includingDeleted: includingDeleted)
+        return (subject, version)
+    }
+}

@@ -1,0 +1,65 @@
+internal import ApusPrimitives
+internal import ApusSchemas
+
+enum SubjectAction: Sendable { case read, register, delete, configure }
+
+/// What one caller may do. Where it is optional, nil allows everything.
+protocol SubjectRights: Sendable {
+    /// - Parameter subject: without its context.
+    func allows(_ action: SubjectAction, on subject: String) -> Bool
+    /// Whether it may set the defaults, and import.
+    var allowsCluster: Bool { get }
+}
+
+extension SubjectRights {
+    /// Everybody may read the settings of a context.
+    func allows(_ action: SubjectAction, _ subject: Subject) -> Bool {
+        subject.isContext ? action == .read || allowsCluster : allows(action, on: subject.local)
+    }
+
+    func require(_ action: SubjectAction, _ subject: Subject) throws(RegistryError) {
+        if allows(action, subject) { return }
+        if subject.isContext { return try requireCluster() }
+        let operation =
+            switch action {
+            case .read: "Describe"
+            case .register: "Write"
+            case .delete: "Delete"
+            case .configure: "AlterConfigs"
+            }
+        throw RegistryError(
+            40301, "User is denied operation \(operation) on the topic of subject '\(subject)'")
+    }
+
+    func requireCluster() throws(RegistryError) {
+        if !allowsCluster {
+            throw RegistryError(40301, "User is denied operation Alter on the cluster")
+        }
+    }
+
+    /// Throws unless the caller may read what the submission refers to, and import it if it has an id.
+    func require(_ action: SubjectAction, _ submission: Submission, in state: RegistryState)
+        throws(RegistryError)
+    {
+        try require(action, submission.subject)
+        for reference in submission.source.references {
+            let target = VersionKey(reference, near: submission.subject)
+            if !allowsReading([target], in: state) { try require(.read, target.subject) }
+        }
+        if action == .register, submission.id != nil { try requireCluster() }
+    }
+
+    /// A version is readable through its subject, or through a schema that refers to it: whoever reads
+    /// that one's records needs it.
+    func allowsReading(_ versions: [VersionKey], in state: RegistryState) -> Bool {
+        var (open, seen) = (versions, Set<SchemaID>())
+        while let key = open.popLast() {
+            if allows(.read, key.subject) { return true }
+            for id in state.referrers[key] ?? [] where seen.count < 1000 && seen.insert(id).inserted
+            {
+                open += state.ids[id]?.versions ?? []
+            }
+        }
+        return false
+    }
+}

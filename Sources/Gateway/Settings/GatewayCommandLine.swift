@@ -1,0 +1,95 @@
+internal import ApusPrimitives
+
+/// What the arguments of `gatewayd`, the file that they name, and the variables come to.
+enum GatewayCommandLine {
+    /// Serve. The warnings are for the log.
+    case run(GatewaySettings, warnings: [String])
+    /// Write the text to standard output, and exit with 0.
+    case print(String)
+    /// Write the lines to standard error, and exit with 1.
+    case fail([String])
+
+    /// An override counts over a variable, and a variable over the file.
+    ///
+    /// - Parameter arguments: without the program's name.
+    init(_ arguments: [String], variables: [String: String], files: any FileSystem) {
+        var (paths, overrides, problems): ([String], [String], [String]) = ([], [], [])
+        var isContainer = false
+        var rest = arguments[...]
+        while let argument = rest.popFirst() {
+            switch argument {
+            case "--help", "-h", "--version":
+                self = .print(argument == "--version" ? "gatewayd \(Release.version)" : Self.help)
+                return
+            case "--container": isContainer = true
+            case "--override": overrides.append(rest.popFirst() ?? "")
+            case _ where argument.hasPrefix("--override="):
+                overrides.append(String(argument.dropFirst(11)))
+            case _ where argument.hasPrefix("-"):
+                let name = String(argument.prefix { $0 != "=" })
+                let meant = NearestName.find(
+                    name, among: ["--override", "--container", "--help", "--version"])
+                problems.append(
+                    "no option is called \(name)" + (meant.map { "; did you mean \($0)?" } ?? ""))
+            case _ where argument.contains("=") && !argument.contains("/"):
+                problems.append(
+                    "\(argument.prefix { $0 != "=" }): write --override before a setting")
+            default: paths.append(argument)
+            }
+        }
+        if paths.count > 1 { problems.append("one properties file is enough") }
+        var properties: [Property] = []
+        if let path = paths.first {
+            do {
+                let parsed = PropertiesFile.parse(
+                    try files.readText(path, limit: 1 << 20).string, name: path)
+                properties = parsed.properties
+                problems += parsed.problems
+            } catch {
+                problems.append("\(path) cannot be read: \(error)")
+            }
+        }
+        properties += ForeignSettings.properties(in: variables)
+        for text in overrides {
+            let key = text.prefix { $0 != "=" }
+            guard !key.isEmpty, key.endIndex < text.endIndex else {
+                problems.append("--override needs key=value after it")
+                continue
+            }
+            let value = String(text[key.endIndex...].dropFirst())
+            properties.append(
+                Property(
+                    key: ConfigurationText.trim(String(key)), value: value, origin: "--override"))
+        }
+        let loaded = LoadedSettings(properties, isContainer: isContainer)
+        problems += loaded.problems
+        self = problems.isEmpty ? .run(loaded.settings, warnings: loaded.warnings) : .fail(problems)
+    }
+
+    private static var help: String {
+        let rows =
+            [("bootstrap.servers", "the cluster (127.0.0.1:9092)")]
+            + GatewayKey.all.map { ($0.name, $0.help) }
+            + [
+                ("kafkastore.*", "a property of the Kafka client, such as security.protocol"),
+                ("ssl.*", "the key store and trust store of https listeners, by Kafka's names"),
+            ]
+        let table = rows.map {
+            "  \($0)\(String(repeating: " ", count: max(37 - $0.count, 1)))\($1)"
+        }
+        return """
+            usage: gatewayd [gateway.properties] [--override key=value]... [--container] [--help] [--version]
+
+            Serves a schema registry and records over HTTP, for any Kafka cluster. Once it serves, a line
+            that starts with "ready" goes to standard output; the log goes to standard error. SIGTERM
+            stops it. The variables APUS_GATEWAY_*, SCHEMA_REGISTRY_* and KAFKA_REST_* are settings too.
+
+              gateway.properties     settings in Kafka's file syntax
+              --override key=value   a setting that counts over the file and the variables
+              --container            listen on all addresses, as Confluent's images do
+
+            Settings, with their defaults:
+            \(table.joined(separator: "\n"))
+            """
+    }
+}

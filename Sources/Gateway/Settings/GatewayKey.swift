@@ -1,0 +1,162 @@
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusSchemas
+
+/// One setting of the gateway: its name, its line in `--help`, and how its value is read.
+struct GatewayKey: Sendable {
+    /// What a value should have been.
+    struct Expected: Error {
+        let text: String
+    }
+
+    let name: String
+    let help: String
+    let read: @Sendable (String, inout GatewaySettings) throws -> Void
+
+    private init(
+        _ name: String, _ help: String,
+        _ read: @escaping @Sendable (String, inout GatewaySettings) throws -> Void
+    ) {
+        (self.name, self.help, self.read) = (name, help, read)
+    }
+
+    static let all = serving + access + limits + registry
+
+    private static let serving = [
+        Self("listeners", "the registry's URLs; empty for none (http://127.0.0.1:8081)") {
+            $1.registry = try listeners($0)
+        },
+        Self("records.listeners", "the URLs for records; empty for none (http://127.0.0.1:8082)") {
+            $1.records = try listeners($0)
+        },
+        Self("records.schemas", "records may use schemas although listeners is empty (false)") {
+            $1.recordsUseSchemas = try flag($0)
+        },
+    ]
+
+    private static let access = [
+        Self("authentication.method", "BASIC for logins, or NONE; needed beyond loopback") {
+            guard ["NONE", "BASIC", "BEARER"].contains($0.uppercased()) else {
+                throw Expected(text: "NONE, BASIC or BEARER")
+            }
+            $1.authentication =
+                $0.uppercased() == "NONE" ? GatewaySettings.Authentication.none : .login
+        },
+        Self("authentication.sasl.mechanism", "what a Basic login becomes at the brokers") {
+            guard ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains($0.uppercased()) else {
+                throw Expected(text: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+            }
+            $1.saslMechanism = $0.uppercased()
+        },
+        Self("super.users", "who may do everything with subjects, as User:a;User:b") {
+            $1.superUsers = ConfigurationText.list($0, separator: ";").filter { !$0.isEmpty }
+            guard $1.superUsers.allSatisfy({ $0.contains(":") }) else {
+                throw Expected(text: "User:NAME;User:NAME")
+            }
+        },
+        Self("allow.everyone.if.no.acl.found", "as the brokers have it (false)") {
+            $1.allowsWithoutRules = try flag($0)
+        },
+        Self("ssl.principal.mapping.rules", "from a client's certificate to its user (DEFAULT)") {
+            $1.principalMappingRules = $0
+        },
+        Self("access.control.allow.origin", "the origins whose pages may call, by name") {
+            $1.allowedOrigins = ConfigurationText.list($0)
+        },
+        Self("allowed.hosts", "further names that a request may have as its Host") {
+            $1.allowedHosts += ConfigurationText.list($0)
+        },
+    ]
+
+    private static let limits = [
+        Self("max.request.bytes", "the longest body (8388608)") {
+            $1.maximumBodyBytes = try number($0, in: 1024...1 << 30)
+        },
+        Self("max.connections", "open connections (1024)") {
+            $1.maximumConnections = try number($0, in: 1...1 << 20)
+        },
+        Self("max.clients", "users that have a Kafka client at a time (256)") {
+            $1.maximumClients = try number($0, in: 1...1 << 16)
+        },
+        Self("max.streams", "readers of records at a time (256)") {
+            $1.maximumStreams = try number($0, in: 1...1 << 16)
+        },
+        Self("num.network.threads", "event loops (one a processor, up to 4)") {
+            $1.threads = try number($0, in: 1...256)
+        },
+    ]
+
+    private static let registry = [
+        Self("kafkastore.topic", "the registry's topic (_schemas)") {
+            let isLegal = $0.allSatisfy {
+                $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+            }
+            guard isLegal, (1...249).contains($0.count) else {
+                throw Expected(text: "a topic's name")
+            }
+            $1.topic = $0
+        },
+        Self(
+            "kafkastore.topic.replication.factor", "its replicas, if there are so many brokers (3)"
+        ) {
+            $1.replicationFactor = try number($0, in: 1...Int(Int16.max))
+        },
+        Self("schema.compatibility.level", "the level if the topic sets none (BACKWARD)") {
+            guard let level = CompatibilityLevel(rawValue: $0.uppercased()) else {
+                let names = CompatibilityLevel.allCases.map(\.rawValue).joined(separator: ", ")
+                throw Expected(text: "one of \(names)")
+            }
+            $1.defaultLevel = level
+        },
+        Self("mode.mutability", "whether modes may be changed (true)") {
+            $1.allowsModeChanges = try flag($0)
+        },
+        Self("read.only", "never write to the topic, or create it (false)") {
+            $1.isReadOnly = try flag($0)
+        },
+        Self("schema.registry.group.id", "no writes while this group has members (schema-registry)")
+        {
+            $1.otherRegistryGroup = $0
+        },
+        Self("redpanda.ignore.misplaced", "ignore a record whose seq is not its offset (false)") {
+            $1.ignoresMisplaced = try flag($0)
+        },
+        Self("write.timeout.ms", "how long a change is tried (10000)") {
+            $1.writeMilliseconds = Int64(try number($0, in: 200...1_200_000))
+        },
+    ]
+
+    private static func flag(_ text: String) throws -> Bool {
+        guard let flag = ConfigurationText.boolean(text) else {
+            throw Expected(text: "true or false")
+        }
+        return flag
+    }
+
+    private static func number(_ text: String, in range: ClosedRange<Int>) throws -> Int {
+        guard let number = Int(text), range.contains(number) else {
+            throw Expected(text: "a whole number from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    private static func listeners(_ text: String) throws -> [GatewayListener] {
+        try ConfigurationText.list(text).map { url in
+            let isEncrypted = url.lowercased().hasPrefix("https://")
+            var address = url.dropFirst(isEncrypted ? 8 : 7)
+            if address.last == "/" { address.removeLast() }
+            guard isEncrypted || url.lowercased().hasPrefix("http://"),
+                let colon = address.lastIndex(of: ":"),
+                let port = UInt16(address[colon...].dropFirst()),
+                !address.contains(where: "/@ ".contains)
+            else {
+                throw Expected(
+                    text: "http://HOST:PORT or https://HOST:PORT, with commas between them")
+            }
+            let host = address[..<colon].filter { $0 != "[" && $0 != "]" }
+            return GatewayListener(
+                endpoint: Endpoint(host: host.isEmpty ? "0.0.0.0" : host, port: port),
+                isEncrypted: isEncrypted)
+        }
+    }
+}

@@ -1,0 +1,77 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusSchemas
+
+/// An address at which the gateway serves HTTP.
+struct GatewayListener: Sendable, Equatable {
+    var endpoint: Endpoint
+    var isEncrypted: Bool
+}
+
+/// The settings of a gateway, checked. `GatewayKey.all` has their names.
+///
+/// It holds passwords, so it does not print.
+struct GatewaySettings: Sendable, Unprintable {
+    enum Authentication: Sendable {
+        /// Waived: everybody who can connect may do everything.
+        case none
+        /// Basic or Bearer, checked by a broker.
+        case login
+    }
+
+    // MARK: The cluster
+
+    /// With the gateway's own login.
+    var kafka = KafkaSettings("127.0.0.1:9092")
+    /// What `kafka` was read from, for the clients of users.
+    var kafkaProperties = ["bootstrap.servers": "127.0.0.1:9092"]
+
+    // MARK: Serving
+
+    /// Empty for a part that is off.
+    var registry = [
+        GatewayListener(endpoint: Endpoint(host: "127.0.0.1", port: 8081), isEncrypted: false)
+    ]
+    var records = [
+        GatewayListener(endpoint: Endpoint(host: "127.0.0.1", port: 8082), isEncrypted: false)
+    ]
+    /// Whether records may use schemas although the registry has no listener.
+    var recordsUseSchemas = false
+    /// The `ssl.*` settings of the listeners, unread.
+    var tls: [String: String] = [:]
+    var principalMappingRules = "DEFAULT"
+    /// nil if nobody has decided, which is enough for loopback.
+    var authentication: Authentication?
+    /// What a Basic login becomes.
+    var saslMechanism: String?
+    var superUsers: [String] = []
+    var allowsWithoutRules = false
+    var allowedOrigins: [String] = []
+    var allowedHosts: [String] = []
+    var maximumBodyBytes = 8 << 20
+    var maximumConnections = 1024
+    var maximumClients = 256
+    var maximumStreams = 256
+    /// Event loops. 0 for one a processor, up to four.
+    var threads = 0
+
+    // MARK: The registry
+
+    var topic = "_schemas"
+    var replicationFactor = 3
+    /// The group in which other registries elect their leader. Empty if it is not to be checked.
+    var otherRegistryGroup = "schema-registry"
+    var defaultLevel = CompatibilityLevel.backward
+    var allowsModeChanges = true
+    var isReadOnly = false
+    var ignoresMisplaced = false
+    /// How long a change is tried.
+    var writeMilliseconds: Int64 = 10_000
+
+    /// The limit of one step: a request with its retries, or a wait for records.
+    var operationMilliseconds: Int64 { writeMilliseconds / 2 }
+    /// How long an instance that dies while writing holds up readers of the topic, if nobody writes.
+    var transactionMilliseconds: Int64 { min(max(writeMilliseconds, 10_000), 600_000) }
+    /// All instances of one topic must agree on it, so it is not a setting.
+    var transactionalID: String { "apus-registry-\(topic)" }
+}

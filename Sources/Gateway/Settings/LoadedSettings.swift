@@ -1,0 +1,148 @@
+internal import ApusClient
+internal import ApusNetworking
+internal import ApusPrimitives
+
+/// Settings as they were read, with what is wrong with them. No line holds a secret.
+struct LoadedSettings {
+    var settings = GatewaySettings()
+    /// The gateway does not start with these.
+    var problems: [String] = []
+    var warnings: [String] = []
+
+    private static let tlsKeys = [
+        "keystore.location", "keystore.password", "keystore.key", "keystore.certificate.chain",
+        "key.password", "truststore.location", "truststore.password", "truststore.certificates",
+        "client.auth", "enabled.protocols", "cipher.suites",
+    ].map { "ssl.\($0)" }
+
+    /// - Parameters:
+    ///   - properties: a later one counts over an earlier one.
+    ///   - isContainer: whether to start as Confluent's images do.
+    init(_ properties: [Property], isContainer: Bool = false) {
+        var given: [String: Property] = [:]
+        for property in properties { given[ForeignSettings.renamed(property.key)] = property }
+        if isContainer { setContainerDefaults(properties.map(\.origin)) }
+        settings.kafkaProperties["client.id"] = "apus-gateway"
+        for (key, property) in given.sorted(by: { $0.key < $1.key }) {
+            take(ConfigurationText.trim(property.value), of: key, property, given: given)
+        }
+        readClient(given)
+        if settings.registry.isEmpty, settings.records.isEmpty {
+            problems.append(
+                "listeners and records.listeners are both empty: there is nothing to serve")
+        }
+        if settings.allowedOrigins.contains("*") {
+            warnings.append(
+                "access.control.allow.origin: * allows nothing; list the origins by name")
+        }
+        if isContainer, settings.authentication == nil { waiveLogin() }
+    }
+
+    /// Each of Confluent's images serves one part, on all addresses.
+    private mutating func setContainerDefaults(_ origins: [String]) {
+        settings.registry[0].endpoint.host = "0.0.0.0"
+        settings.records[0].endpoint.host = "0.0.0.0"
+        let isRegistry = origins.contains { $0.hasPrefix(ForeignSettings.registryPrefix) }
+        let isProxy = origins.contains { $0.hasPrefix(ForeignSettings.recordsPrefix) }
+        if isRegistry, !isProxy { settings.records = [] }
+        if isProxy, !isRegistry { settings.registry = [] }
+    }
+
+    /// If the brokers want no login, a gateway without one gives nobody more than they do.
+    private mutating func waiveLogin() {
+        let client = settings.kafkaProperties
+        let hasLogin =
+            client["security.protocol"]?.uppercased().hasPrefix("SASL") == true
+            || client.keys.contains { $0.hasPrefix("ssl.key") || $0.hasPrefix("ssl.certificate") }
+        if hasLogin { return }
+        settings.authentication = GatewaySettings.Authentication.none
+        warnings.append(
+            "there is no login: everybody who can connect may read, write and delete. Set "
+                + "authentication.method to BASIC, or to NONE if that is intended")
+    }
+
+    private mutating func take(
+        _ value: String, of key: String, _ property: Property, given: [String: Property]
+    ) {
+        do {
+            if let known = GatewayKey.all.first(where: { $0.name == key }) {
+                return try known.read(value, &settings)
+            }
+            switch key {
+            case "port", "records.port":
+                guard let port = UInt16(value) else { throw GatewayKey.Expected(text: "a port") }
+                if given[key.dropLast(4) + "listeners"] != nil { return }
+                if key == "port", !settings.registry.isEmpty {
+                    settings.registry[0].endpoint.port = port
+                }
+                if key != "port", !settings.records.isEmpty {
+                    settings.records[0].endpoint.port = port
+                }
+            case "host.name", "records.host.name": settings.allowedHosts.append(value)
+            // The gateway reads the registry's topic itself.
+            case "schema.registry.url":
+                if given["records.schemas"] == nil { settings.recordsUseSchemas = true }
+            case "ssl.client.auth", "ssl.client.authentication":
+                let old = ["true": "required", "false": "none"]
+                settings.tls["ssl.client.auth"] = old[value.lowercased()] ?? value.lowercased()
+            case _ where Self.tlsKeys.contains(key): settings.tls[key] = value
+            case _ where ForeignSettings.isIgnored(key): break
+            case _ where key.hasPrefix(ForeignSettings.clientPrefix):
+                settings.kafkaProperties[
+                    String(key.dropFirst(ForeignSettings.clientPrefix.count))] = value
+            default: reportUnknown(property)
+            }
+        } catch {
+            let expected = (error as? GatewayKey.Expected)?.text ?? "\(error)"
+            // A URL may have a password in it.
+            let shown = value.contains("@") ? "" : "=\(value)"
+            problems.append("\(property.origin): \(property.key)\(shown): \(expected) expected")
+        }
+    }
+
+    /// A file or a container may have settings of another program, but a mistake in an argument, or
+    /// in something that protects, stops the start.
+    private mutating func reportUnknown(_ property: Property) {
+        let key = property.key
+        let names = GatewayKey.all.map(\.name) + Self.tlsKeys + ["bootstrap.servers"]
+        let isOfClient = key == "security.protocol" || key.hasPrefix("sasl.")
+        let meant =
+            isOfClient ? ForeignSettings.clientPrefix + key : NearestName.find(key, among: names)
+        let line = "\(property.origin): \(key) is not a setting of the gateway"
+        let advice = meant.map { "; did you mean \($0)?" } ?? ""
+        let isOurs =
+            property.origin.hasPrefix("--") || property.origin.hasPrefix(ForeignSettings.ownPrefix)
+        let guards = ["read.only", "mode.mutability", "kafkastore.topic", "super.users"]
+        if isOurs || isOfClient || ForeignSettings.isProtective(key) || guards.contains(meant ?? "")
+        {
+            problems.append(line + advice)
+        } else {
+            warnings.append("\(line), and is ignored\(advice)")
+        }
+    }
+
+    private mutating func readClient(_ given: [String: Property]) {
+        if given["kafkastore.bootstrap.servers"] == nil,
+            let zooKeeper = given["kafkastore.connection.url"] ?? given["zookeeper.connect"]
+        {
+            problems.append(
+                "\(zooKeeper.origin): name the brokers in bootstrap.servers, not ZooKeeper")
+        }
+        // Confluent writes a protocol before each server.
+        var protocols: Set<String> = []
+        let servers = ConfigurationText.list(settings.kafkaProperties["bootstrap.servers"] ?? "")
+            .map {
+                let parts = $0.split(separator: "://", maxSplits: 1)
+                if parts.count == 2 { protocols.insert(parts[0].uppercased()) }
+                return parts.last ?? ""
+            }
+        settings.kafkaProperties["bootstrap.servers"] = servers.joined(separator: ",")
+        if settings.kafkaProperties["security.protocol"] == nil {
+            settings.kafkaProperties["security.protocol"] =
+                ["SASL_SSL", "SSL", "SASL_PLAINTEXT"].first(where: protocols.contains)
+        }
+        do { settings.kafka = try KafkaSettings(properties: settings.kafkaProperties) } catch {
+            problems.append("\(ForeignSettings.clientPrefix)\(error)")
+        }
+    }
+}

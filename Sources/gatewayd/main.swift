@@ -1,0 +1,4 @@
+internal import ApusGateway
+internal import Glibc
+
+exit(GatewayProcess.run(arguments: CommandLine.arguments))

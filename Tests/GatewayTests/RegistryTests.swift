@@ -1,0 +1,125 @@
+import ApusBrokerHarness
+import ApusClient
+import ApusJSONText
+import ApusPrimitives
+import Testing
+
+@testable import ApusGateway
+
+@Suite("The registry and its broker")
+struct RegistryTests {
+    private let int = schemaBody(#""int""#)
+
+    private func fixed(_ size: Int, doc: String = "") -> String {
+        schemaBody(#"{"type":"fixed","name":"F","size":\#(size),"doc":"\#(doc)"}"#)
+    }
+
+    @Test(
+        "two instances give out distinct ids, share transactions, and know each other's ids at once"
+    )
+    func racing() async throws {
+        let broker = try RunningRegistry.broker()
+        let both = [try await RunningRegistry(broker), try await RunningRegistry(broker)]
+        let ids = await withTaskGroup(of: String.self) { tasks in
+            for size in 1...40 {
+                tasks.addTask {
+                    let answer = await both[size % 2].call(
+                        "POST /subjects/s\(size)/versions", fixed(size))
+                    let id = String(answer.dropFirst(4).filter(\.isNumber))
+                    let schema = await both[1 - size % 2].call("GET /schemas/ids/\(id)/schema")
+                    #expect(schema.contains(#""size":\#(size)"#), "\(answer)")
+                    return id
+                }
+            }
+            return await tasks.reduce(into: Set<String>()) { $0.insert($1) }
+        }
+        #expect(ids == Set((1...40).map { "\($0)" }))
+        #expect(both.map { $0.registry.meters[.transactions] }.reduce(0, +) < 40)
+        for one in both { await one.stop() }
+        broker.stop()
+    }
+
+    @Test(
+        "a topic that could lose schemas is refused, and a small limit fails only the large schema")
+    func topics() async throws {
+        let broker = try RunningRegistry.broker()
+        try await withKafka(broker.address) { kafka in
+            let small = ["cleanup.policy": "compact", "max.message.bytes": "4000"]
+            try await kafka.admin.createTopic("wide", partitions: 2, settings: small)
+            try await kafka.admin.createTopic(
+                "lossy", partitions: 1, settings: ["cleanup.policy": "compact,delete"])
+            try await kafka.admin.createTopic("_schemas", partitions: 1, settings: small)
+        }
+        for (topic, words) in [("wide", "has 2 partitions"), ("lossy", "would lose schemas")] {
+            let error = await #expect(throws: UnusableTopic.self) {
+                try await RunningRegistry(broker) { $0.topic = topic }
+            }
+            #expect(error?.description.contains(words) == true)
+        }
+        let running = try await RunningRegistry(broker)
+        async let large = running.call(
+            "POST /subjects/l/versions", fixed(1, doc: String(repeating: "x", count: 5000)))
+        async let small = running.call("POST /subjects/s/versions", int)
+        let answers = await [large, small]
+        #expect(answers[0].contains("42209") && answers[1] == #"200 {"id":1}"#, "\(answers)")
+        await running.stop()
+        broker.stop()
+    }
+
+    @Test("it does not write with read.only, or while another registry's group has a member")
+    func takeover() async throws {
+        let broker = try RunningRegistry.broker()
+        try await withKafka(broker.address) { kafka in
+            try await kafka.admin.createTopic(
+                "_schemas", partitions: 1, settings: ["cleanup.policy": "compact"])
+            let key = RecordKey.schema(VersionKey(Subject("old"), 1)).bytes
+            let record = ProducerRecord(
+                topic: "_schemas", key: KafkaBytes(key), value: #"{"id":8,"schema":"\"int\""}"#)
+            try await kafka.send(record)
+            let (reader, writer) = (
+                try await RunningRegistry(broker) { $0.isReadOnly = true },
+                try await RunningRegistry(broker)
+            )
+            try await kafka.consume(KafkaTopic("_schemas"), group: "schema-registry") { records in
+                _ = try await records.nextBatch(within: nil)
+                for (one, words) in [
+                    (reader, "read.only=true"), (writer, "group schema-registry has members"),
+                ] {
+                    let (known, new) = (
+                        await one.call("POST /subjects/old/versions", int),
+                        await one.call("POST /subjects/new/versions", int)
+                    )
+                    #expect(
+                        known == #"200 {"id":8}"# && new.contains("42205") && new.contains(words),
+                        "\(new)")
+                }
+            }
+            #expect(await writer.call("POST /subjects/new/versions", fixed(1)) == #"200 {"id":9}"#)
+            for one in [reader, writer] { await one.stop() }
+        }
+        broker.stop()
+    }
+
+    @Test("while its topic is gone it serves what it knows, and in a new one it reuses no id")
+    func lostTopic() async throws {
+        let broker = try RunningRegistry.broker()
+        let running = try await RunningRegistry(broker)
+        _ = await running.call("POST /subjects/s/versions", int)
+        try await withKafka(broker.address) { kafka in
+            try await kafka.admin.deleteTopic("_schemas")
+            var missing = ""
+            while !missing.hasPrefix("503") { missing = await running.call("GET /schemas/ids/2") }
+            let known = [
+                await running.call("GET /schemas/ids/1"),
+                await running.call("GET /subjects/s/versions/latest"),
+            ]
+            #expect(known.allSatisfy { $0.hasPrefix("200") }, "\(known)")
+            try await kafka.admin.createTopic(
+                "_schemas", partitions: 1, settings: ["cleanup.policy": "compact"])
+        }
+        #expect(await running.call("POST /subjects/t/versions", fixed(1)) == #"200 {"id":2}"#)
+        #expect(await running.call("GET /subjects") == #"200 ["t"]"#)
+        await running.stop()
+        broker.stop()
+    }
+}
