@@ -21,6 +21,7 @@ class Broker:
     Give `advertised` when clients shall come through a proxy.
     """
 
+    READY = READY
     START_SECONDS = 30
     STOP_SECONDS = 30
 
@@ -76,7 +77,7 @@ class Broker:
             if time.monotonic() > deadline:
                 self.kill()
                 raise BrokerError(f"brokerd not ready in {self.START_SECONDS} s{self.tail()}")
-        self.port = int(READY.match(self.ready_line).group(2))
+        self.port = int(self.READY.match(self.ready_line).group(2))
         if self.address == self.advertised == f"127.0.0.1:{self.port}":
             raise BrokerError("the ready line tells the advertised port, not that of the listener")
         return self
@@ -84,7 +85,7 @@ class Broker:
     def _read_output(self, process, found):
         for line in process.stdout:
             text = line.decode(errors="replace").rstrip("\n")
-            if READY.match(text) and not found.is_set():
+            if self.READY.match(text) and not found.is_set():
                 self.ready_line = text
                 found.set()
         process.stdout.close()

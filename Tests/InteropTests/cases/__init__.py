@@ -22,6 +22,7 @@ MODULES = (
     "shares",
     "transactions",
     "swift_client",
+    "schemas",
     "frozen",
     "three_brokers",
     "zookeeper_era",
