@@ -240,6 +240,7 @@ let package = Package(
             ]),
         tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
         tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
+        tests("GatewayHTTPTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),

@@ -23,6 +23,7 @@ MODULES = (
     "transactions",
     "swift_client",
     "schemas",
+    "over_http",
     "frozen",
     "three_brokers",
     "zookeeper_era",

@@ -1,0 +1,224 @@
+import ApusClient
+import ApusJSONText
+import ApusNetworking
+import ApusPrimitives
+import ApusSecurity
+import Synchronization
+import Testing
+
+@testable import ApusGateway
+
+@Suite("Who may use the gateway") struct AccessTests {
+    /// The real clock, which a test can put forward.
+    private final class MovableClock: ApusPrimitives.Clock {
+        let skipped = Atomic<Int64>(0)
+        func monotonic() -> MonotonicTime {
+            PosixClock().monotonic().adding(milliseconds: skipped.load(ordering: .relaxed))
+        }
+        func wall() -> Timestamp { PosixClock().wall() }
+    }
+
+    private static let broker = [
+        "listeners=SASL_PLAINTEXT://127.0.0.1:0",
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER",
+        "sasl.oauthbearer.expected.audience=apus",
+        "sasl.oauthbearer.jwks.endpoint.url=file://\(Site.certificate("jwks.json"))",
+        "security.inter.broker.protocol=SASL_PLAINTEXT",
+        "sasl.mechanism.inter.broker.protocol=PLAIN",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:gateway",
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config=a.PlainLoginModule required "
+            + #"username="gateway" password="g" user_gateway="g" user_ada="a:1" user_bob="b";"#,
+    ]
+    private static let client = [
+        "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+        "sasl.username": "gateway",
+        "sasl.password": "g",
+    ]
+    private static let (ada, bob) = (Site.basic("ada", "a:1"), Site.basic("bob", "b"))
+    private static let schema = #"{"schema":"\"int\""}"#
+
+    /// A token for alice, signed with this algorithm.
+    private func bearer(_ algorithm: String) throws -> String {
+        let all = try PosixFileSystem().readAll(Site.certificate("tokens.txt"), limit: 1 << 20).text
+        let line = all?.split(separator: "\n").first { $0.hasPrefix("\(algorithm) ") }
+        return "Authorization: Bearer \(try #require(line?.split(separator: " ").last))"
+    }
+
+    private func allow(_ user: String, _ operations: [ACL.Operation], _ site: Site) async throws {
+        try await site.admin.add(
+            operations.map { operation in
+                var rule = ACL()
+                (rule.resource, rule.name, rule.pattern) = (.topic, "t", .literal)
+                (rule.principal, rule.operation, rule.permission) = (
+                    "User:\(user)", operation, .allow
+                )
+                return rule
+            })
+    }
+
+    @Test(
+        "each user has the rights of the broker's ACLs, for records, subjects and the console's token"
+    )
+    func rights() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await site.create("t")
+            try await allow("ada", [.read, .write], site)
+            try await allow("alice", [.write], site)
+            try await site.startGateway {
+                ($0.authentication, $0.superUsers) = (.login, ["User:gateway"])
+            }
+            let (ada, bob, json) = (Self.ada, Self.bob, Site.json)
+            #expect(try await site.post([1], to: "t", [ada]).status == 200)
+            #expect(try await site.post([2], to: "t", [bob]).code == 40301)
+            #expect(try await site.post([3], to: "t").head.contains("www-authenticate: basic"))
+            #expect(try await site.ask("GET /topics/t/records", [ada]).each("value") == [#""1""#])
+            #expect(try await site.ask("GET /topics/t/records", [bob]).code == 40301)
+
+            let (level, framed) = (
+                #"{"compatibility":"NONE"}"#, #"{"records":[{"value":"AAAAAAEO"}]}"#
+            )
+            let cases: [(line: String, login: String, body: String, status: Int)] = [
+                ("POST /subjects/t-value/versions", ada, Self.schema, 200),
+                ("POST /subjects/t-key/versions", bob, Self.schema, 403),
+                ("POST /subjects/u-value/versions", ada, Self.schema, 403),
+                ("DELETE /subjects/t-value", ada, "", 403),
+                ("PUT /config/t-value", ada, level, 403),
+                ("PUT /config", ada, level, 403),
+                ("PUT /config", Site.basic("gateway", "g"), level, 200),
+                ("GET /subjects", "Authorization: Basic !", "", 401),
+                ("GET /health", "A: b", "", 200),
+                ("GET /subjects", "Authorization: Bearer apus-guess", "", 401),
+                ("GET /subjects", "Authorization: Bearer a.b.c", "", 401),
+                ("POST /subjects/t-key/versions", try bearer("none"), Self.schema, 401),
+                ("POST /subjects/t-key/versions", try bearer("RS256"), Self.schema, 200),
+            ]
+            for (line, login, body, status) in cases {
+                let answer = try await site.ask(line, [login, json], body, at: site.registry)
+                #expect(answer.status == status, "\(line): \(answer.body)")
+            }
+            for (login, expected) in [(ada, #""json":"7""#), (bob, "reason")] {
+                let given = try await site.ask("POST /apus/token", [login], at: site.registry)
+                let token = ["Authorization: Bearer \(given.json["token"]?.text ?? "")"]
+                let decoded = try await site.ask(
+                    "POST /apus/decode", token, framed, at: site.registry)
+                #expect(decoded.body.contains(expected), "\(decoded.body)")
+                #expect(try await site.post([4], to: "t", token).status == 403)
+            }
+
+            // The body of a stranger is not even asked for.
+            let waiting = ["Expect: 100-continue", "Content-Length: 1000000"]
+            #expect(try await site.open("POST /topics/t", waiting).answer().status == 401)
+        }
+    }
+
+    @Test("a deleted user is refused a minute later, and guessing is braked")
+    func logins() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            let user = UserCredential(user: "eve", mechanism: .sha256, iterations: 4096)
+            try await site.admin.set(user, password: Secret("e"))
+            let clock = MovableClock()
+            // Without `authentication.method`, too, nobody gets the gateway's own login.
+            try await site.startGateway(clock: clock) {
+                ($0.registry, $0.saslMechanism) = ([], "SCRAM-SHA-256")
+            }
+            #expect(try await site.ask("GET /brokers").status == 401)
+            #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 200)
+            try await site.admin.delete(user)
+            clock.skipped.store(61_000, ordering: .relaxed)
+            #expect(try await site.ask("GET /brokers", [Site.basic("eve", "e")]).status == 401)
+        }
+    }
+
+    @Test("the table of logins brakes guessing, outlasts an outage for a while, and is bounded")
+    func table() {
+        var table = LoginTable<String>(limit: 2)
+        func key(_ name: String) -> Credential.Key { Credential.Key(name, salt: Secret("")) }
+        func at(_ seconds: Int64) -> MonotonicTime {
+            MonotonicTime(nanoseconds: seconds * 1_000_000_000)
+        }
+        let steps: [(Int64, String, LoginTable<String>.Outcome, Int)] = [
+            (0, "a", .accepted, 200), (0, "new", .unknown, 50301), (1, "b", .accepted, 200),
+            (2, "1", .refused, 40101), (2, "1", .accepted, 40101), (2, "2", .refused, 40101),
+            (2, "3", .refused, 40101), (2, "4", .refused, 40101), (2, "5", .refused, 40101),
+            (2, "c", .accepted, 42901), (61, "a", .accepted, 200), (63, "c", .accepted, 200),
+            (200, "b", .unknown, 50301), (200, "a", .unknown, 200), (1000, "a", .unknown, 50301),
+        ]
+        for (second, name, outcome, expected) in steps {
+            var code = 200
+            do {
+                let isCounted = try table.begin(key(name), from: "x", at: at(second))
+                _ = try table.finish(
+                    key(name), outcome, countedFor: isCounted ? "x" : nil, lifetime: nil,
+                    client: name,
+                    at: at(second))
+            } catch {
+                code = error.code
+            }
+            #expect(code == expected && table.count <= 2, "\(name) at \(second)")
+        }
+    }
+
+    @Test("pages of other sites are refused, and an open address needs a decision")
+    func sources() async throws {
+        try await Site.with { site in
+            try await site.startGateway {
+                ($0.registry, $0.allowedHosts) = ([], ["kafka.example.com"])
+                $0.allowedOrigins = ["https://app.example.com", "*"]
+            }
+            let cases = [
+                ("Host: rebound.example.com:8082", 403), ("Host: Kafka.Example.com:1", 200),
+                ("Host: rest-proxy:8082", 200), ("Host: [::1]:1", 200), ("Origin: null", 403),
+                ("Origin: http://localhost", 403), ("Origin: https://app.example.com", 200),
+            ]
+            for (field, status) in cases {
+                #expect(try await site.ask("GET /brokers", [field]).status == status, "\(field)")
+            }
+            let asked = try await site.ask("OPTIONS /topics/t", ["Origin: https://app.example.com"])
+            #expect(
+                asked.status == 204 && asked.head.contains("allow-origin: https://app.example.com"))
+
+            let mistakes: [(inout GatewaySettings) -> Void] = [
+                { $0.records[0].endpoint.host = "0.0.0.0" }, { $0.authentication = .login },
+                { $0.records[0].isEncrypted = true },
+            ]
+            for mistake in mistakes {
+                await #expect(throws: GatewayServer.Misconfigured.self) {
+                    try await site.startGateway(clock: nil, mistake)
+                }
+            }
+        }
+    }
+
+    @Test("a client's certificate is a login at the registry, and not for records")
+    func certificates() async throws {
+        try await Site.with(broker: Self.broker, client: Self.client) { site in
+            try await allow("client", [.write], site)
+            let trust = ["ssl.truststore.location": Site.certificate("ca.pem")]
+            try await site.startGateway { settings in
+                (settings.registry[0].isEncrypted, settings.records[0].isEncrypted) = (true, true)
+                (settings.authentication, settings.principalMappingRules) = (
+                    .login, "RULE:^.*$/client/"
+                )
+                settings.tls = trust
+                settings.tls["ssl.keystore.location"] = Site.certificate("server.pem")
+                settings.tls["ssl.client.auth"] = "requested"
+            }
+            let shown = trust.merging(["ssl.keystore.location": Site.certificate("client.pem")]) {
+                $1
+            }
+            let cases = [
+                (shown, "POST /subjects/t-key/versions", site.registry, 200),
+                (shown, "POST /subjects/u/versions", site.registry, 403),
+                (trust, "POST /subjects/t-key/versions", site.registry, 401),
+                (shown, "POST /topics/t", site.records, 401),
+            ]
+            for (own, line, url, status) in cases {
+                let tls = try TLSContext(
+                    TLSSettings(isServer: false, files: PosixFileSystem()) { own[$0] })
+                let answer = try await site.ask(line, [Site.json], Self.schema, at: url, tls: tls)
+                #expect(answer.status == status, "\(line): \(answer.body)")
+            }
+        }
+    }
+}
