@@ -43,6 +43,8 @@ let package = Package(
         .library(name: "ApusClient", targets: ["ApusClient"]),
         .library(name: "ApusJSON", targets: ["ApusJSON"]),
         .library(name: "ApusS3", targets: ["ApusS3"]),
+        .library(name: "ApusSchemaClient", targets: ["ApusSchemaClient"]),
+        .library(name: "ApusSchemaFoundation", targets: ["ApusSchemaFoundation"]),
         .library(name: "ApusServer", targets: ["ApusServer", "LogCore"]),
         .library(name: "ApusEvents", targets: ["ApusEvents"]),
         .library(name: "ApusEventsClient", targets: ["ApusEventsClient"]),
@@ -127,6 +129,8 @@ let package = Package(
             ]),
 
         module("Gateway", ["ApusClient", "ApusSchemas", "ApusJSONText", "ApusAccessControl"]),
+        module("SchemaClient", ["ApusClient", "ApusSchemas"]),
+        module("SchemaFoundation", ["ApusSchemaClient"]),
 
         module("Events", ["LogCore"]),
         module("EventsClient", ["ApusEvents", "ApusClient"]),
@@ -140,7 +144,7 @@ let package = Package(
             "apus",
             [
                 "ApusClient", "ApusSecurity", "ApusLogInspection", "ApusWireProtocol",
-                "ApusRecordFormat", "ApusZooKeeper", "ApusS3",
+                "ApusRecordFormat", "ApusZooKeeper", "ApusSchemaClient", "ApusS3",
                 "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
             ]),
         executable(
@@ -242,6 +246,9 @@ let package = Package(
         tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
         tests("GatewayHTTPTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
+        tests(
+            "SchemaClientTests",
+            ["apus", "ApusSchemaFoundation", "ApusEventsClient", "ApusGateway", "ApusBrokerHarness"]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.

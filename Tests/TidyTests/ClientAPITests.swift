@@ -3,7 +3,8 @@ import Testing
 @Suite("The client's public API keeps its rules")
 struct ClientAPITests {
     private let client = SourceTree.shipped.filter {
-        ["Client", "Codecs", "JSON"].contains($0.module) || $0.module.hasPrefix("Events")
+        ["Client", "Codecs", "JSON", "SchemaClient"].contains($0.module)
+            || $0.module.hasPrefix("Events")
     }
 
     /// The names of the public types that are not nested in another.

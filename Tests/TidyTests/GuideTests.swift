@@ -31,6 +31,8 @@ struct GuideTests {
             "docs/library/store-archives.md",
             "docs/library/typed-records.md", "docs/library/keys-and-tables.md",
             "docs/library/choosing.md", "docs/library/event-log.md", "docs/library/stream-jobs.md",
+            "docs/library/schemas.md",
+            "Sources/SchemaClient/ApusSchemaClient.docc/ApusSchemaClient.md",
             "Sources/LogCore/LogCore.docc/LogCore.md",
             "Sources/Client/ApusClient.docc/ApusClient.md",
             "Sources/Server/ApusServer.docc/ApusServer.md",

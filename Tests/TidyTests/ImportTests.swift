@@ -41,6 +41,8 @@ struct ImportTests {
         "Client": ["Requesting", "Networking", "RecordFormat", "Codecs", "Health"],
         "Gateway": ["Client", "Schemas", "JSONText", "AccessControl"],
         "gatewayd": ["Gateway"],
+        "SchemaClient": ["Client", "Schemas"],
+        "SchemaFoundation": ["SchemaClient", "Foundation"],
         "Events": ["LogCore"],
         "EventsClient": ["Events", "Client"],
         "EventsNode": ["EventsClient", "Server"],
@@ -52,7 +54,7 @@ struct ImportTests {
         "controllerd": ["Server"],
         "apus": [
             "Client", "Security", "LogInspection", "WireProtocol", "RecordFormat", "Balancing",
-            "Settings", "Primitives", "ZooKeeper", "S3",
+            "Settings", "Primitives", "ZooKeeper", "SchemaClient", "S3",
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
