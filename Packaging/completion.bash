@@ -1,7 +1,7 @@
 # Completes the command line of apus by its own help.
 _apus() {
     local word="${COMP_WORDS[COMP_CWORD]}" command=("${COMP_WORDS[1]}") subcommands words
-    subcommands="$(apus --help | awk -v first="${command[0]}" '$1 == first && $2 ~ /\|/ { print $2 }')"
+    subcommands="$(apus --help | awk -v first="${command[0]}" '$1 == first && $2 ~ /\|/ { printf "%s|", $2 }')"
     if ((COMP_CWORD == 1)); then
         words="$(apus --help | sed -n 's/^  \([a-z][a-z]*\) .*/\1/p')"
     elif ((COMP_CWORD == 2)) && [[ -n "$subcommands" ]]; then

@@ -37,6 +37,7 @@ enum Apus {
             TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
             QuotaCommands.family, PerfCommands.family, MigrateCheck.family,
+            SchemaCommands.family,
         ]
     }
 
@@ -128,6 +129,9 @@ enum Apus {
           group list|describe|reset-offsets|delete
           transaction list|describe|abort  open and hanging transactions
           config get|set|unset             settings of topics, brokers and groups
+        Schemas, in any registry
+          schema list|show|register|check|diff|delete|config|import|compare
+          schema encode|decode FILE        converts JSON, without a registry
         Nodes
           cluster                          is it healthy?
           broker list|unregister           addresses, partitions, fenced brokers

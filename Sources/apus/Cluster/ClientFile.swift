@@ -6,7 +6,7 @@ internal import ApusSecurity
 struct ClientFile {
     /// Its `bootstrap.servers`.
     private(set) var servers: BootstrapServers?
-    private var settings: [String: String] = [:]
+    private(set) var settings: [String: String] = [:]
     private let path: String
     private let files: any FileSystem
     private let javaOptions: JavaOptions

@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSchemaClient
 
 /// What a command that speaks to a cluster works with. Used by one task.
 final class ClusterSession {
@@ -34,7 +35,8 @@ final class ClusterSession {
         let known = error as? ClientError
         note(known?.sentence ?? "\(error)")
         if case .missing(let subject)? = known { missing = subject }
-        return known?.isUnreachable == true ? .unreachable : .failed
+        let isRegistryAway = (error as? SchemaRegistryError)?.kind == .unavailable
+        return known?.isUnreachable == true || isRegistryAway ? .unreachable : .failed
     }
 
     /// Names the topic or group that was probably meant, if one was missing.

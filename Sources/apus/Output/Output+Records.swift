@@ -13,14 +13,7 @@ extension Output {
         object.add("timestamp", record.timestamp.rawValue)
         object.add("key", record.key)
         object.add("value", record.value)
-        object.add("headers", each: record.headers) { header in
-            writeJSON { json in
-                json.beginArray()
-                json.write(content: header.key)
-                json.write(content: header.value)
-                json.endArray()
-            }
-        }
+        object.add(headersOf: record)
         object.end()
     }
 
@@ -31,6 +24,11 @@ extension Output {
         writeJSON(record.key)
         write(" value=" as StaticString)
         writeJSON(record.value)
+        endPlain(record)
+    }
+
+    /// The headers, and the end of the line.
+    func endPlain(_ record: Record) {
         for header in record.headers {
             write(" header " as StaticString)
             writeJSON(header.key)
@@ -49,6 +47,19 @@ extension Output {
 }
 
 extension JSONObject {
+    mutating func add(headersOf record: Record) {
+        add("headers") { json in
+            json.beginArray()
+            for header in record.headers {
+                json.beginArray()
+                json.write(content: header.key)
+                json.write(content: header.value)
+                json.endArray()
+            }
+            json.endArray()
+        }
+    }
+
     /// Its topic and number, or nothing.
     mutating func add(_ partition: TopicPartition?) {
         guard let partition else { return }

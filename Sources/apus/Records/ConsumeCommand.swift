@@ -1,6 +1,7 @@
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusSchemas
 internal import Glibc
 
 /// `apus consume`: prints the records of topics, by itself or as a member of a group.
@@ -37,26 +38,36 @@ struct ConsumeCommand: ClusterCommand {
           -f, --format FORMAT     %t topic, %p partition, %o offset, %k key, %s value,
                                   %K and %S their sizes, %h headers, %T timestamp, %d
                                   date and time; \\n ends a line
+          --decode                prints Avro, Protobuf and JSON Schema as JSON, with
+                                  the schemas of a registry; --grep searches that JSON
+          --wrapped-unions        with --decode: Avro's own JSON, which names each
+                                  union's branch
+          --registry URL          else as schema.registry.url in --command-config,
+                                  SCHEMA_REGISTRY_URL or the profile says
           -t TOPIC, --from-beginning, -e
                                   as kcat and Kafka's console consumer take them
 
           $ apus consume orders --from -5 --details
           $ apus consume 'orders-*' --from 15m --by-time --grep alice
           $ apus consume orders --follow --format '%o:%s\\n'
+          $ apus consume orders --decode --json
 
         """
 
-    static let options: [Option] = [
-        .topicOperand, Option("--from", "PLACE", or: ["-o", "--offset"]),
-        Option("--from-beginning"),
-        Option("--partition", "N", repeats: true, or: ["-p"]),
-        Option("--max", "N", or: ["-c", "--max-messages"]),
-        Option("--exactly", "N"), Option("--follow"), Option("-e"), Option("--committed"),
-        Option("--by-time"), Option("--grep", "TEXT"),
-        Option("--group", "NAME", or: ["-G"]), Option("--share-group", "NAME"), Option("--details"),
-        Option("--format", "FORMAT", or: ["-f"]),
-        Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
-    ]
+    static let options: [Option] =
+        [
+            .topicOperand, Option("--from", "PLACE", or: ["-o", "--offset"]),
+            Option("--from-beginning"),
+            Option("--partition", "N", repeats: true, or: ["-p"]),
+            Option("--max", "N", or: ["-c", "--max-messages"]),
+            Option("--exactly", "N"), Option("--follow"), Option("-e"), Option("--committed"),
+            Option("--by-time"), Option("--grep", "TEXT"),
+            Option("--group", "NAME", or: ["-G"]), Option("--share-group", "NAME"),
+            Option("--details"),
+            Option("--format", "FORMAT", or: ["-f"]),
+            Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
+            Option("--decode"), Option("--wrapped-unions"),
+        ] + RegistryOptions.known
 
     /// Whether a whole command line would.
     static func joinsGroup(_ arguments: [String]) -> Bool {
@@ -79,7 +90,9 @@ struct ConsumeCommand: ClusterCommand {
     private let readsCommitted: Bool
     private let mergesByTime: Bool
     private let sought: Bytes?
-    private let printer: RecordPrinter
+    private var printer: RecordPrinter
+    /// nil without `--decode`.
+    private var decoding: (registry: RegistryOptions, unions: UnionStyle)?
     /// Reads as a member of a group.
     private var membership: GroupRead?
     /// Reads as a member of a share group.
@@ -109,6 +122,13 @@ struct ConsumeCommand: ClusterCommand {
         mergesByTime = options.has("--by-time")
         sought = options.text("--grep").map { Bytes($0) }
         printer = try RecordPrinter(options)
+        if options.has("--decode") {
+            decoding = (
+                try RegistryOptions(options), options.has("--wrapped-unions") ? .wrapped : .bare
+            )
+        } else if let option = ["--wrapped-unions", "--registry"].first(where: options.has) {
+            throw UsageError(reason: "\(option) has no effect without --decode")
+        }
         if let group = options.text("--share-group") {
             try Self.checkShareGroup(group, options)
             sharing = ShareRead(
@@ -140,6 +160,15 @@ struct ConsumeCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
+        guard let (registry, unions) = decoding else { return try await read(session) }
+        var command = self
+        command.printer.decoder = try RecordDecoder(registry, unions: unions, session)
+        command.membership?.printer = command.printer
+        command.sharing?.printer = command.printer
+        return try await command.read(session)
+    }
+
+    private func read(_ session: ClusterSession) async throws -> ExitCode {
         let topics = try await matchingTopics(session.cluster)
         if let membership { return try await membership.run(topics.map(\.name), session) }
         if let sharing { return try await sharing.run(topics.map(\.name), session) }
@@ -156,8 +185,9 @@ struct ConsumeCommand: ClusterCommand {
         var shown = 0
         while session.output.isOpen, try await read.fetch() {
             while let (record, partition) = read.next() {
-                if let sought, !record.contains(sought) { continue }
-                printer.write(record, of: partition, session.output)
+                let decoded = try await printer.decoder?.decode(record, of: partition)
+                if let sought, !(decoded?.record ?? record).contains(sought) { continue }
+                printer.write(record, decoded: decoded, of: partition, session.output)
                 shown += 1
                 if shown == limit { return .success }
             }

@@ -14,7 +14,7 @@ struct GroupRead {
     let limit: Int?
     let follows: Bool
     let readsCommitted: Bool
-    let printer: RecordPrinter
+    var printer: RecordPrinter
 
     /// Joins, prints until it is enough or `stop` is made, and leaves.
     func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
@@ -63,7 +63,7 @@ struct GroupRead {
             let batch = try await records.nextBatchToPrint(limit: (limit ?? .max) - shown)
             for sentence in notes.take() { tell(sentence, session) }
             if let batch {
-                printer.write(batch, session.output)
+                try await printer.write(batch, session.output)
                 shown += batch.count
                 for partition in batch.nextOffsets.keys { committed[partition] = -1 }
             }

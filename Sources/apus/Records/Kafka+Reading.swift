@@ -33,10 +33,13 @@ extension ConsumerRecords {
 }
 
 extension RecordPrinter {
-    func write(_ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output) {
+    nonisolated(nonsending) func write(
+        _ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>, _ output: Output
+    ) async throws {
         for record in batch {
             let (record, partition) = record.stored
-            write(record, of: partition, output)
+            let decoded = try await decoder?.decode(record, of: partition)
+            write(record, decoded: decoded, of: partition, output)
         }
     }
 }

@@ -2,6 +2,7 @@ internal import ApusClient
 internal import ApusJSONText
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusSchemas
 
 /// How a line becomes a record.
 struct LineForm {
@@ -11,6 +12,9 @@ struct LineForm {
     /// Whether lines are taken byte for byte.
     let isRaw: Bool
     let topic: String
+    /// For `--key-schema` and `--schema`.
+    var keyEncoder: SubjectEncoder?
+    var valueEncoder: SubjectEncoder?
     private let isJSON: Bool
     private let separator: String?
     private let separatorBytes: Bytes
@@ -35,6 +39,7 @@ struct LineForm {
     func record(_ line: Bytes) throws(Malformed) -> ProducerRecord? {
         var isBlank: Bool { (0..<line.count).allSatisfy { line[$0] == 0x20 || line[$0] == 0x09 } }
         if isJSON { return isBlank ? nil : try record(json: line) }
+        if valueEncoder != nil, isBlank { return nil }
         var key: Bytes?
         var value = line
         if let separator {
@@ -45,9 +50,11 @@ struct LineForm {
             key = parts.before == null ? nil : parts.before
             value = parts.after
         }
+        if let text = key, let keyEncoder { key = try keyEncoder.encode(text: text) }
         return ProducerRecord(
-            topic: topic, key: key, value: value == null ? nil : value, rawHeaders: headers,
-            partition: partition)
+            topic: topic, key: key,
+            value: value == null ? nil : try valueEncoder?.encode(text: value) ?? value,
+            rawHeaders: headers, partition: partition)
     }
 
     private func record(json line: Bytes) throws(Malformed) -> ProducerRecord {
@@ -63,7 +70,8 @@ struct LineForm {
             throw Malformed(reason: "is marked as truncated, so it lacks a part of its record")
         }
         var record = ProducerRecord(
-            topic: topic, key: try bytes(object["key"] ?? .null), value: try bytes(value),
+            topic: topic, key: try part("key", object["key"] ?? .null, of: object, keyEncoder),
+            value: try part("value", value, of: object, valueEncoder),
             rawHeaders: [], partition: partition)
         let wrongHeaders = Malformed(reason: "has headers that are not [[name, value], ...]")
         guard let pairs = (object["headers"] ?? .array([])).elements else { throw wrongHeaders }
@@ -71,6 +79,9 @@ struct LineForm {
             guard let parts = pair.elements, parts.count == 2, let name = try bytes(parts[0]) else {
                 throw wrongHeaders
             }
+            // Such a header would name another schema than the one that has encoded the part.
+            if keyEncoder != nil, name == Bytes(SchemaFrame.keyHeader) { continue }
+            if valueEncoder != nil, name == Bytes(SchemaFrame.valueHeader) { continue }
             record.rawHeaders.append(RecordHeader(key: name, value: try bytes(parts[1])))
         }
         record.rawHeaders += headers
@@ -83,6 +94,21 @@ struct LineForm {
             record.timestamp = milliseconds < 0 ? nil : milliseconds
         }
         return record
+    }
+
+    private func part(
+        _ name: String, _ value: JSONValue, of line: JSONValue, _ encoder: SubjectEncoder?
+    )
+        throws(Malformed) -> Bytes?
+    {
+        let wasDecoded = line["\(name)_schema"] != nil
+        guard let encoder else {
+            guard wasDecoded else { return try bytes(value) }
+            let option = name == "key" ? "--key-schema" : "--schema"
+            throw Malformed(reason: "has a \(name) that was decoded, so it needs \(option)")
+        }
+        // A null that was decoded is a value of the schema, and not a tombstone.
+        return value.isNull && !wasDecoded ? nil : try encoder.encode(value)
     }
 
     private func bytes(_ value: JSONValue) throws(Malformed) -> Bytes? {

@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusSchemaClient
 
 /// `apus produce`: each line of standard input becomes a record.
 struct ProduceCommand: ClusterCommand {
@@ -16,6 +17,13 @@ struct ProduceCommand: ClusterCommand {
                                   tombstone
           --from-json             lines are objects as consume --json prints them; key,
                                   value, headers and timestamp are taken
+          --schema SUBJECT        the value is JSON, and is encoded with the subject's
+                                  latest schema in a registry
+          --key-schema SUBJECT    the same for the key
+          --schema-version N      another version of --schema
+          --message NAME          its Protobuf message; default the first
+          --registry URL          else as schema.registry.url in --command-config,
+                                  SCHEMA_REGISTRY_URL or the profile says
           --raw                   keeps CR and byte-order marks, and does not convert
                                   UTF-16
           -H, --header NAME=VALUE
@@ -31,23 +39,30 @@ struct ProduceCommand: ClusterCommand {
 
           $ echo 17:paid | apus produce orders -K : --details
           $ cat saved.json | apus produce orders --from-json
+          $ echo '{"id": 17}' | apus produce orders --schema orders-value
 
         """
 
     static let options =
-        ProducerSettings.options + [
+        ProducerSettings.options + RegistryOptions.known + [
             .topicOperand, Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
             Option("--partition", "N", or: ["-p"]),
             Option("--header", "NAME=VALUE", repeats: true, or: ["-H"]),
             Option("--acks", "0|1|all"),
             Option("--linger", "T"), Option("--from-json"), Option("--raw"),
-            Option("--details", or: ["-v"]),
+            Option("--details", or: ["-v"]), Option("--schema", "SUBJECT"),
+            Option("--key-schema", "SUBJECT"), Option("--schema-version", "N"),
+            Option("--message", "NAME"),
         ]
 
     private let topic: String
     private let settings: ProducerSettings
     private let showsDetails: Bool
     private let form: LineForm
+    private let registry: RegistryOptions
+    private let subjects: (key: String?, value: String?)
+    private let version: Int32?
+    private let message: String?
 
     init(_ options: Options) throws(UsageError) {
         if options.operands.count > 1 {
@@ -58,9 +73,37 @@ struct ProduceCommand: ClusterCommand {
         form = try LineForm(options, topic: topic)
         settings = try ProducerSettings(options)
         showsDetails = options.has("--details")
+        registry = try RegistryOptions(options)
+        subjects = (options.text("--key-schema"), options.text("--schema"))
+        (version, message) = (try options.version("--schema-version"), options.text("--message"))
+        let needless =
+            ["--schema-version", "--message"] + (subjects.key == nil ? ["--registry"] : [])
+        if subjects.value == nil, let option = needless.first(where: options.has) {
+            throw UsageError(reason: "\(option) has no effect without --schema")
+        }
+        if subjects.key != nil, !options.has("--key-separator"), !options.has("--from-json") {
+            throw UsageError(reason: "--key-schema needs keys; add --key-separator or --from-json")
+        }
+    }
+
+    /// With the schemas of the subjects.
+    private func encodingForm(_ shell: Shell) async throws -> LineForm {
+        if subjects.key == nil, subjects.value == nil { return form }
+        var form = form
+        let registry = try registry.connect(shell)
+        if let subject = subjects.key {
+            form.keyEncoder = try await SubjectEncoder(
+                subject, version: nil, message: nil, registry)
+        }
+        if let subject = subjects.value {
+            form.valueEncoder = try await SubjectEncoder(
+                subject, version: version, message: message, registry)
+        }
+        return form
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
+        let form = try await encodingForm(session.shell)
         let writer = RecordWriter(session.cluster, settings)
         var run = ProduceRun(writer, form, showsDetails: showsDetails, session)
         await run.sendAll()

@@ -27,6 +27,8 @@ struct RecordPrinter {
     private let parts: [Part]
     /// What stands for a key or value that is null.
     private let null: Bytes
+    /// For `--decode`.
+    var decoder: RecordDecoder?
 
     init(_ options: Options) throws(UsageError) {
         try options.refuse("--format", with: "--json", "--details", "--key-separator")
@@ -67,7 +69,11 @@ struct RecordPrinter {
         return parts
     }
 
-    func write(_ record: Record, of partition: TopicPartition, _ output: Output) {
+    /// - Parameter decoded: with `--decode`; its record is shown, with the sizes of `stored`.
+    func write(
+        _ stored: Record, decoded: DecodedRecord?, of partition: TopicPartition, _ output: Output
+    ) {
+        let record = decoded?.record ?? stored
         for part in parts {
             switch part {
             case .text(let text): output.write(text)
@@ -75,9 +81,9 @@ struct RecordPrinter {
             case .field(.partition): output.write(Int64(partition.partition.rawValue))
             case .field(.offset): output.write(record.offset.rawValue)
             case .field(.key): output.write(content: record.key ?? null)
-            case .field(.keySize): output.write(Int64(record.key?.count ?? -1))
+            case .field(.keySize): output.write(Int64(stored.key?.count ?? -1))
             case .field(.value): output.write(content: record.value ?? null)
-            case .field(.valueSize): output.write(Int64(record.value?.count ?? -1))
+            case .field(.valueSize): output.write(Int64(stored.value?.count ?? -1))
             case .field(.timestamp): output.write(record.timestamp.rawValue)
             case .field(.date): output.write(UTCTime.text(record.timestamp))
             case .field(.headers):
@@ -87,10 +93,15 @@ struct RecordPrinter {
                     output.write(UInt8(ascii: "="))
                     output.write(content: header.value ?? null)
                 }
-            case .json: output.writeJSON(record, of: partition)
+            case .json:
+                if let decoded {
+                    output.writeJSON(decoded, of: partition)
+                } else {
+                    output.writeJSON(record, of: partition)
+                }
             case .details:
                 output.write("\(partition) ")
-                output.writePlain(record)
+                if let decoded { output.writePlain(decoded) } else { output.writePlain(record) }
             }
         }
     }

@@ -11,7 +11,7 @@ struct ShareRead {
     let limit: Int?
     /// Whether it fails if `limit` records have not come within the timeout.
     let needsLimit: Bool
-    let printer: RecordPrinter
+    var printer: RecordPrinter
 
     func run(_ topics: [String], _ session: ClusterSession) async throws -> ExitCode {
         var warning = await warningOfSkippedRecords(session)
@@ -28,7 +28,7 @@ struct ShareRead {
                     // Only once it has joined, which shows that the cluster has share groups.
                     if let warning = warning.take() { tell(warning, session) }
                 }
-                printer.write(batch, session.output)
+                try await printer.write(batch, session.output)
                 session.output.flush()
                 guard session.output.isOpen else { return (false, false) }
                 shown += batch.count
