@@ -19,5 +19,6 @@ struct FuzzTarget: Sendable {
     /// All targets, in the order in which they run.
     static let all: [FuzzTarget] =
         RecordTargets.all + MessageTargets.all + LogTargets.all + SecurityTargets.all
-        + TextTargets.all + BucketTargets.all + RegistryTargets.all + BrokerTargets.all
+        + TextTargets.all + BucketTargets.all + RegistryTargets.all
+        + AvroTargets.all + BrokerTargets.all
 }
