@@ -22,6 +22,7 @@ MODULES = (
     "shares",
     "transactions",
     "swift_client",
+    "avro_oracles",
     "schemas",
     "over_http",
     "frozen",
