@@ -152,7 +152,7 @@ let package = Package(
             [
                 "ApusSimulation", "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol",
                 "ApusSecurity", "ApusRecordFormat", "ApusS3",
-                "ApusPrimitives", "ApusGateway",
+                "ApusPrimitives", "ApusSchemas", "ApusGateway",
             ], path: "Sources/simulate"),
         executable(
             "ApusBenchmarks",
@@ -165,6 +165,9 @@ let package = Package(
 
         .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
+        tests(
+            "SchemaLanguageTests",
+            ["ApusSchemas", "ApusPatterns", "ApusJSONText", "ApusPrimitives"]),
         tests("SchemasTests", ["ApusSchemas", "ApusJSONText", "ApusPrimitives"]),
         tests("JSONTextTests", ["ApusJSONText", "ApusPrimitives"]),
         tests("RecordFormatTests", ["ApusJSONText", "ApusRecordFormat", "ApusPrimitives"]),
@@ -248,7 +251,10 @@ let package = Package(
         tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests(
             "SchemaClientTests",
-            ["apus", "ApusSchemaFoundation", "ApusEventsClient", "ApusGateway", "ApusBrokerHarness"]),
+            [
+                "apus", "ApusSchemaFoundation", "ApusEventsClient", "ApusGateway",
+                "ApusBrokerHarness",
+            ]),
         tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
         tests("TidyTests", []),
         // What the interop suite runs as a user's program, so it sees only the public API.

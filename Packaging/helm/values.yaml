@@ -20,6 +20,22 @@ tls:
   # A Secret with the keys tls-combined.pem (the certificate and its private key) and ca.crt. If empty, there is no TLS.
   secret: ""
 
+# gatewayd: a schema registry on port 8081, and records over HTTP on 8082.
+gateway:
+  # 0 leaves it out.
+  replicas: 0
+  # With auth: its own user, and a Secret with that user's password under the key password. If empty, it is admin.
+  user: ""
+  secret: ""
+  # Further settings, by name.
+  settings: {}
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
+
 storage:
   size: 20Gi
   # If empty, the cluster's default.

@@ -92,8 +92,13 @@ package final class Console: Sendable {
         case "/logout":
             logins.withLock { $0.close(request.token) }
             call.reply(Reply(json: [:]))
-        case "/scan": try Scan(Arguments(request.body)).run(call)
+        case "/scan":
+            try Scan(Arguments(request.body), findsSchemas: settings.registry != nil).run(call)
         case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().explanation()))
+        case "/decode":
+            guard let registry = settings.registry else { throw HTTPRefusal.nothingHere }
+            let session = logins.withLock { $0.session(request.token, at: world.clock.monotonic()) }
+            registry.decode(request.body, token: session?.registryToken, for: call)
         case "/health": HealthCheck(call).run()
         case "/produce":
             try settings.requireWritable()
@@ -122,7 +127,12 @@ package final class Console: Sendable {
                 token, for: user, revision: revision, from: call.address,
                 at: world.clock.monotonic())
         }
-        call.reply(Reply(json: ["token": .string(token)]))
+        let reply = Reply(json: ["token": .string(token)])
+        guard let user, let registry = settings.registry else { return call.reply(reply) }
+        registry.token(of: user, password) { [self] registryToken in
+            logins.withLock { $0.setRegistryToken(registryToken, of: token) }
+            call.reply(reply)
+        }
     }
 }
 

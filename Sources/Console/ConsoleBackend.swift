@@ -32,6 +32,8 @@ package struct ConsoleSettings: Sendable {
     package var needsUserLogin = false
     /// Host names that the console answers to, besides `localhost` and numeric addresses.
     package var allowedHosts: [String] = []
+    /// `console.schema.registry.url`.
+    package var registry: RegistryRelay?
 
     package init() {}
 

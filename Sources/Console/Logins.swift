@@ -9,6 +9,8 @@ struct Logins {
         /// See `ConsoleBackend.revision`.
         let revision: [Bytes]?
         let end: MonotonicTime
+        /// What the schema registry knows the user by.
+        var registryToken: Secret?
     }
 
     /// One more session ends the oldest: of its own user, if that has any.
@@ -32,6 +34,10 @@ struct Logins {
 
     func session(_ token: String, at now: MonotonicTime) -> Session? {
         index(of: token).flatMap { now < sessions[$0].end ? sessions[$0] : nil }
+    }
+
+    mutating func setRegistryToken(_ registryToken: Secret?, of token: String) {
+        if let index = index(of: token) { sessions[index].registryToken = registryToken }
     }
 
     mutating func close(_ token: String) {

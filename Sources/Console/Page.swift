@@ -28,7 +28,7 @@ enum Page {
         let login = settings.needsUserLogin ? "user" : settings.needsLogin ? "password" : ""
         let values: [Substring: String] = [
             "style": style, "script": script, "errors": errorNames, "login": login,
-            "writable": "\(settings.isWritable)",
+            "writable": "\(settings.isWritable)", "decodes": "\(settings.registry != nil)",
         ]
         // The markup names each value between two percent signs.
         let document = markup.dropLast().split(separator: "%").map { values[$0] ?? String($0) }

@@ -54,10 +54,13 @@ struct Scan: Sendable {
     private let end: Offset
     private let filter: RecordFilter
     private let mode: Mode
+    private let findsSchemas: Bool
 
     private var isWhole: Bool { mode == .whole || mode == .export }
 
-    init(_ arguments: Arguments) throws {
+    /// - Parameter findsSchemas: whether the page can have records decoded.
+    init(_ arguments: Arguments, findsSchemas: Bool) throws {
+        self.findsSchemas = findsSchemas
         leader = BrokerID(try arguments.number("leader") as Int32)
         topic = try arguments.topic()
         partition = try arguments.number("partition")
@@ -188,7 +191,34 @@ struct Scan: Sendable {
             "offset": .string("\(record.offset)"), "time": .string("\(record.timestamp)"),
             "transaction": .optional(outcome?.rawValue), "key": json(record.key, limit: limit),
             "value": json(record.value, limit: limit), "headers": .array(headers),
+            "framed": findsSchemas && mode != .export ? framed(record) : .null,
         ]
+    }
+
+    /// The record as the gateway decodes it: with only the parts that may name a schema, and those in
+    /// full. Null if there are none.
+    private func framed(_ record: Record) -> JSONValue {
+        // Two parts in Base64 must fit in one request of the page.
+        let limit = isWhole ? 350 << 10 : 16 << 10
+        func base64(_ bytes: Bytes) -> JSONValue { .string(Base64.encode(bytes.array)) }
+        var found: JSONMembers = [:]
+        var headers: [JSONValue] = []
+        for (name, data) in [("key", record.key), ("value", record.value)] {
+            guard let data, data.count <= limit else { continue }
+            let headerName = Bytes("__\(name)_schema_id")
+            if let id = record.headers.last(where: { $0.key == headerName })?.value,
+                id.count <= 1024
+            {
+                headers.append([base64(headerName), base64(id)])
+            } else if data.count < 5 || data[0] > 1 {
+                continue
+            }
+            found[name] = base64(data)
+        }
+        if found.isEmpty { return .null }
+        found["topic"] = .string(topic)
+        found["headers"] = .array(headers)
+        return .object(found)
     }
 
     /// Contents travel as Base64, since they need not be text.

@@ -102,6 +102,18 @@ extension ConfigurationKey {
             "The console's password. With an authorizer, users log in with their own credentials instead. Apus only."
         ),
         .init(
+            "console.schema.registry.url", .string, default: nil, .medium,
+            """
+            The address of gatewayd's schema registry, as http[s]://host:port. The console has it \
+            decode the Avro, Protobuf and JSON Schema records that it shows. Apus only.
+            """),
+        .init(
+            "console.schema.registry.ssl.truststore.location", .string, default: nil, .low,
+            """
+            A file with the authorities that the console trusts for an https registry. Defaults to \
+            the system's. Apus only.
+            """),
+        .init(
             "metrics.listener", .string, default: nil, .medium,
             """
             The address of /metrics (for Prometheus) and the health checks, as host:port. It serves HTTP \

@@ -1,3 +1,4 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
 
@@ -116,6 +117,15 @@ extension ConfigurationLoader {
             refuse(
                 console,
                 because: "\(console) can be reached from other machines: set console.password")
+        }
+        let registry = "console.schema.registry.url"
+        guard let url = values.optionalText(registry) else { return }
+        // The message leaves the value out, since it may hold a password.
+        if (try? HTTPAddress(url)) == nil || url.contains(where: { ",?#".contains($0) }) {
+            refuse(
+                registry,
+                because:
+                    "\(registry) must be one address, http[s]://host[:port], without a user's name")
         }
     }
 

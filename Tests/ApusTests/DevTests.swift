@@ -15,12 +15,13 @@ struct DevTests {
         let output = Pipe()
         let errors = Pipe()
 
-        init(_ arguments: String...) throws {
+        init(_ arguments: String..., variables: [String: String] = [:]) throws {
             place = try Place()
             process.executableURL = Executable.url
             process.arguments = ["dev"] + arguments
             process.environment = ProcessInfo.processInfo.environment.merging(
-                ["TMPDIR": place.path]) { $1 }
+                variables.merging(["TMPDIR": place.path]) { $1 }
+            ) { $1 }
             process.standardInput = input
             process.standardOutput = output
             process.standardError = errors
@@ -75,6 +76,17 @@ struct DevTests {
         ).end()
         #expect(run.code == 1 && run.errors.contains("topic \"t\" does not exist"))
         #expect(try place.content("broker.log").count > 0)
+    }
+
+    @Test("--schemas adds a registry, which takes no settings from the command's variables")
+    func schemas() throws {
+        let script = #""$0" schema list && echo "$SCHEMA_REGISTRY_URL $SCHEMA_REGISTRY_BASIC_AUTH""#
+        let run = try Run(
+            "--schemas", "sh", "-c", script, Executable.url.path,
+            variables: ["SCHEMA_REGISTRY_BASIC_AUTH": "kept"]
+        ).end()
+        #expect(run.code == 0, "\(run.errors)")
+        #expect(run.output.contains("http://127.0.0.1:") && run.output.hasSuffix(" kept\n"))
     }
 
     @Test("what cannot be run has a shell's exit code")

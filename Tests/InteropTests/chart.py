@@ -243,6 +243,7 @@ class Trial:
         assert "super.users=User:admin;User:node;User:a;User:b\n" in rendered, rendered
         assert "config.providers=secrets,env\n" in rendered, rendered
         values = "auth.enabled=false,replicas=1,controllers=1,storage.className=fast"
+        values += ",gateway.replicas=2"
         self.api.helm(
             "install", "other", CHART, "--set", values, "-n", "other", "--create-namespace"
         )

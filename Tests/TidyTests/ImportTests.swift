@@ -58,7 +58,7 @@ struct ImportTests {
         ],
         "simulate": [
             "Simulation", "Server", "LogCore", "Networking", "WireProtocol", "RecordFormat",
-            "Security", "Primitives", "S3", "Gateway",
+            "Security", "Primitives", "Schemas", "S3", "Gateway",
         ],
         "wiregen": [],
         "Benchmarks": [

@@ -15,6 +15,14 @@ struct PackagingTests {
         #expect(try Set(wanted).subtracting(lines(name)) == [])
     }
 
+    @Test("the gateway's unit has the controller's restrictions, and can write no file")
+    func gateway() throws {
+        let restrictions = try lines("apus-controller.service").drop { $0 != "ProtectHome=yes" }
+        #expect(
+            try Set(restrictions + ["ProtectSystem=strict"]).subtracting(
+                lines("apus-gateway.service")) == [])
+    }
+
     @Test("the image's user is a number")
     func user() throws { #expect(try lines("image/Dockerfile").contains("USER 1000")) }
 }

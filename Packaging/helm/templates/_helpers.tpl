@@ -3,6 +3,12 @@ app.kubernetes.io/name: apus
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{/* Not the nodes' name, by which their services and their disruption budget select. */}}
+{{- define "apus.gatewaySelector" -}}
+app.kubernetes.io/name: apus-gateway
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{/* Each pod has a name below this one. */}}
 {{- define "apus.domain" -}}
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}

@@ -45,6 +45,8 @@ function readings(bytes) {
 /** A part in one line. @param {Part} part */
 function readable(part) {
   if (!part) return el('i.note', 'null');
+  const json = part.decoded?.json;
+  if (json != null) return json.length > 300 ? json.slice(0, 300) + '…' : json;
   const bytes = bytesOf(part);
   const rest = bytes.length < Number(part.size) ? '…' : '';
   const decoded = textOf(part);
@@ -93,6 +95,40 @@ function detailed(part) {
   if (!part) return el('pre', readable(part));
   const [bytes, decoded] = [bytesOf(part), textOf(part)];
   const rest = bytes.length < Number(part.size) && note(`Only ${size(bytes.length)} are shown.`);
-  if (decoded != null) return [el('pre', indented(decoded)), rest];
-  return [facts(Object.fromEntries(readings(bytes))), el('pre.dump', hexDump(bytes)), rest];
+  const { json, id, type, reason } = part.decoded ?? {};
+  if (json != null) {
+    const raw = el('details', el('summary', 'Bytes'), el('pre.dump', hexDump(bytes)));
+    return [note(`${schemaTypes[type] ?? type}, schema ${id}`), el('pre', indented(json)), raw];
+  }
+  const failure = reason && note(`Not decoded: ${reason}`);
+  if (decoded != null) return [failure, el('pre', indented(decoded)), rest];
+  const dump = el('pre.dump', hexDump(bytes));
+  return [failure, facts(Object.fromEntries(readings(bytes))), dump, rest];
+}
+
+/** @type {Record<string, string>} */
+const schemaTypes = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
+
+/**
+ * Has the schema registry decode the keys and values that name a schema. If it fails, they stay
+ * bytes, and a later call tries them again.
+ * @param {Message[]} messages
+ */
+async function decodeMessages(messages) {
+  const left = messages.filter(m => m.framed);
+  while (left.length) {
+    // The console takes requests of up to 1 MiB.
+    const batch = left.splice(0, 1);
+    let bytes = JSON.stringify(batch[0].framed).length;
+    while (left.length && batch.length < pageLength) {
+      if ((bytes += JSON.stringify(left[0].framed).length) > 1e6) break;
+      batch.push(left.shift());
+    }
+    const { records } = await call('decode', { records: batch.map(m => m.framed) });
+    for (const [index, m] of batch.entries()) {
+      if (m.key) m.key.decoded = records[index].key;
+      if (m.value) m.value.decoded = records[index].value;
+      m.framed = null;
+    }
+  }
 }

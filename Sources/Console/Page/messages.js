@@ -110,10 +110,17 @@ async function messagesView(view, fields) {
   async function proceed() {
     fill(status, 'Searching…');
     await search.proceed(isWanted).finally(draw);
+    await decodeListed();
+  }
+  async function decodeListed() {
+    if (!search.found.some(m => m.framed)) return;
+    await decodeMessages(search.found).catch(error => isWanted() && report(error));
+    draw();
   }
   async function begin() {
     const understood = terms ? (await call('filter', { search: terms })).terms : [];
-    if (understood.length) fill(meaning, `Finds ${understood.join(', and ')}.`);
+    const caveat = page.decodes === 'true' && ' Searches see the stored bytes, not decoded records.';
+    if (understood.length) fill(meaning, `Finds ${understood.join(', and ')}.`, caveat);
     const partitions = await chosenPartitions(topic, partition);
     if (from) await startAt(partitions, from);
     noteEnds(partitions);
@@ -134,6 +141,7 @@ async function messagesView(view, fields) {
     noteEnds(partitions);
     search.found.unshift(...fresh.found);
     draw();
+    await decodeListed();
   }
   fill(
     view,
@@ -167,6 +175,7 @@ async function messageView(view, { topic, partition, offset }) {
     [message, from] = [found.messages[0], BigInt(found.next)];
   }
   if (!message) return fill(view, title, el('p.empty', 'No message has been written here yet.'));
+  await decodeMessages([message]).catch(error => view.isConnected && report(error));
   /** @param {string} name @param {Part} data */
   const part = (name, data) => [
     el('h2', name, ' ', data && el('span.note', size(Number(data.size)))),

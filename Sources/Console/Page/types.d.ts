@@ -83,7 +83,10 @@ interface Group {
 }
 
 /** A key, a value or a part of a header: its full size, and its beginning in Base64. */
-type Part = { size: string; data: string } | null;
+type Part = { size: string; data: string; decoded?: Decoding } | null;
+
+/** What the schema registry made of a key or a value: JSON with its schema, or why there is none. */
+type Decoding = { json?: string; id?: number; type?: string; reason?: string } | null;
 
 interface Message extends Partition {
   offset: bigint;
@@ -92,6 +95,8 @@ interface Message extends Partition {
   key: Part;
   value: Part;
   headers: [Part, Part][];
+  /** What to send to the schema registry. Null if no part names a schema, and once it is decoded. */
+  framed: object | null;
 }
 
 interface Finding {

@@ -37,6 +37,10 @@ final class BrokerConsole: ConsoleBackend {
         settings.password = configuration.layers.value("console.password").map { Secret($0) }
         settings.needsUserLogin = router.rules.access != nil
         settings.allowedHosts = [address.host] + configuration.advertisedListeners.map(\.host)
+        do { settings.registry = try registry(configuration, network, world) } catch {
+            world.log(
+                .warn, "the console decodes no records: \(error). Check console.schema.registry.*")
+        }
         let console = Console(
             settings, backend: BrokerConsole(view, router, security, network, world), world: world)
         var options = Console.listenerOptions
@@ -53,6 +57,33 @@ final class BrokerConsole: ConsoleBackend {
         } catch {
             world.log(.warn, "no console: \(error). Set console.listener to another address")
         }
+    }
+
+    /// Reads the trust store. Blocks.
+    private static func registry(
+        _ configuration: BrokerConfiguration, _ network: any Network, _ world: World
+    )
+        throws -> RegistryRelay?
+    {
+        let (prefix, layers) = ("console.schema.registry.", configuration.layers)
+        guard let url = layers.value(prefix + "url"), !url.isEmpty else { return nil }
+        let address = try HTTPAddress(url)
+        var options = HTTPClient.Options()
+        if address.isEncrypted {
+            let store = "ssl.truststore.location"
+            let tls = try TLSSettings(isServer: false, files: world.files) {
+                $0 == store ? layers.value(prefix + store) : nil
+            }
+            options.tls = try TLSContext(tls)
+        } else if layers.value("authorizer.class.name")?.isEmpty == false,
+            address.endpoint.host != "localhost", !NumericAddress.isLoopback(address.endpoint.host)
+        {
+            world.log(
+                .warn,
+                "the console sends its users' passwords to \(prefix)url without TLS; use https")
+        }
+        let client = HTTPClient(network: network, on: network.loops[0], options: options)
+        return try RegistryRelay(url: url) { client.send($0, completion: $1) }
     }
 
     func checkLogin(user: String, password: Secret) -> Bool {

@@ -3,13 +3,15 @@ internal import ApusPrimitives
 /// `apus dev`: runs a command with a broker of its own.
 struct DevCommand {
     private static let options = [
-        Option("--override", "KEY=VALUE", repeats: true), Option("--log", "FILE"), Option("--help"),
+        Option("--override", "KEY=VALUE", repeats: true), Option("--log", "FILE"),
+        Option("--schemas"), Option("--help"),
     ]
 
     private let command: [String]
     private let settings: [String]
     /// Where the broker's log stays; else it goes with the broker.
     private let log: String?
+    private let hasSchemas: Bool
 
     /// Called while the process has one thread, as it waits for signals.
     static func run(_ arguments: ArraySlice<String>, _ shell: Shell) -> ExitCode {
@@ -34,19 +36,20 @@ struct DevCommand {
         }
         settings = try options.pairs("--override").map { "\($0.name)=\($0.value)" }
         log = options.text("--log")
+        hasSchemas = options.has("--schemas")
     }
 
     private func run(_ shell: Shell) -> ExitCode {
         let signals = ChildSignals()
-        let broker: DevBroker
-        do throws(DevBroker.NotStarted) {
-            broker = try DevBroker(settings, log: log, signals)
+        let cluster: DevCluster
+        do throws(DevDaemon.NotStarted) {
+            cluster = try DevCluster(settings, log: log, hasSchemas: hasSchemas, signals)
         } catch {
             if case .because(let reason) = error { shell.errors.write("apus dev: \(reason)\n") }
             return error.code
         }
-        defer { broker.end() }
-        broker.nameInEnvironment()
+        defer { cluster.end() }
+        cluster.nameInEnvironment()
         let code: ExitCode
         do throws(FileError) {
             code = .command(try runCommand(signals))
@@ -54,9 +57,7 @@ struct DevCommand {
             shell.errors.write("apus dev: \(error)\n")
             return .command(error.isMissing ? 127 : 126)
         }
-        if let last = broker.lastWords() {
-            shell.errors.write("apus dev: the broker ended before the command: \(last)\n")
-        }
+        for sentence in cluster.earlyEnds() { shell.errors.write("apus dev: \(sentence)\n") }
         return code
     }
 
@@ -82,14 +83,17 @@ struct DevCommand {
 
           --override KEY=VALUE    a setting of the broker; may be repeated
           --log FILE              keeps the broker's log
+          --schemas               also starts a schema registry (gatewayd), and names it
+                                  in the variable SCHEMA_REGISTRY_URL
 
           $ apus dev -- npm test
           $ apus dev -- kcat -L
+          $ apus dev --schemas -- pytest
           $ apus dev -- sh -c 'mytool --brokers $KAFKA_BOOTSTRAP_SERVERS'
           $ apus dev --override auto.create.topics.enable=false -- make check
 
-        The exit code is the command's, or: 1 the broker did not start; 2 wrong command
-        line; 126 the command cannot be run; 127 the command was not found.
+        The exit code is the command's, or: 1 the broker or the registry did not start;
+        2 wrong command line; 126 the command cannot be run; 127 it was not found.
 
         """
 }
