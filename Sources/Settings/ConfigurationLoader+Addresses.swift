@@ -119,7 +119,7 @@ extension ConfigurationLoader {
                 because: "\(console) can be reached from other machines: set console.password")
         }
         let registry = "console.schema.registry.url"
-        guard let url = values.optionalText(registry) else { return }
+        guard let url = values.optionalText(registry), !url.isEmpty else { return }
         // The message leaves the value out, since it may hold a password.
         if (try? HTTPAddress(url)) == nil || url.contains(where: { ",?#".contains($0) }) {
             refuse(

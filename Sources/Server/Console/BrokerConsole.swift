@@ -66,7 +66,7 @@ final class BrokerConsole: ConsoleBackend {
         throws -> RegistryRelay?
     {
         let (prefix, layers) = ("console.schema.registry.", configuration.layers)
-        guard let url = layers.value(prefix + "url"), !url.isEmpty else { return nil }
+        guard let url = layers.values.optionalText(prefix + "url"), !url.isEmpty else { return nil }
         let address = try HTTPAddress(url)
         var options = HTTPClient.Options()
         if address.isEncrypted {

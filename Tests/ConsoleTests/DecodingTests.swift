@@ -1,0 +1,86 @@
+internal import ApusJSONText
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import Synchronization
+internal import Testing
+
+@testable internal import ApusConsole
+
+@Suite("The console has the gateway decode records")
+struct DecodingTests {
+    private final class FakeGateway: Sendable {
+        let calls = Mutex<[HTTPCall]>([])
+        let status = Mutex(200)
+
+        var authorizations: [String?] {
+            calls.withLock { $0.map { $0.fields.first { $0.name == "Authorization" }?.value } }
+        }
+
+        func fixture(hasUsers: Bool = false) throws -> Fixture {
+            let relay = try RegistryRelay(url: "http://registry:8081/") { [self] call, completion in
+                calls.withLock { $0.append(call) }
+                completion(
+                    .success(
+                        HTTPReply(status: status.withLock { $0 }, body: Bytes(#"{"token":"t"}"#))))
+            }
+            return Fixture { ($0.registry, $0.needsUserLogin) = (relay, hasUsers) }
+        }
+    }
+
+    @Test("without the setting there is no route, and without a login no request")
+    func closed() throws {
+        #expect(Fixture().send("POST /decode")?.status == .notFound)
+        let gateway = FakeGateway()
+        var fixture = try gateway.fixture(hasUsers: true)
+        #expect(fixture.send("POST /decode")?.status == .unauthorized)
+        #expect(fixture.logIn("wrong") == .forbidden)
+        #expect(gateway.authorizations == [])
+    }
+
+    @Test("the password is traded for a token, which only the one address gets")
+    func token() throws {
+        let gateway = FakeGateway()
+        var fixture = try gateway.fixture(hasUsers: true)
+        #expect(fixture.logIn("hers") == .ok)
+        #expect(fixture.fields["Apus-Session"] != "t")
+        #expect(fixture.send("POST /decode?url=http://other", Bytes("{}"))?.status == .ok)
+        #expect(gateway.authorizations == ["Basic YWRhOmhlcnM=", "Bearer t"])
+        let expected = try ["token", "decode"].map {
+            try HTTPAddress("http://registry:8081/apus/\($0)")
+        }
+        #expect(gateway.calls.withLock { $0.map(\.address) } == expected)
+    }
+
+    @Test("a gateway that refuses neither fails the login nor ends the session")
+    func refusal() throws {
+        let gateway = FakeGateway()
+        gateway.status.withLock { $0 = 401 }
+        var fixture = try gateway.fixture(hasUsers: true)
+        #expect(fixture.logIn("hers") == .ok)
+        let reply = fixture.send("POST /decode")
+        #expect(reply?.status == .badGateway && reply?.body.text?.contains("log in again") == true)
+    }
+
+    @Test("a list carries in full what may name a schema")
+    func framed() throws {
+        let fixture = try FakeGateway().fixture()
+        let long = Bytes([UInt8](repeating: 0, count: 600))
+        let values = [
+            long, Bytes("plain text"), Bytes("by header"),
+            Bytes([UInt8](repeating: 0, count: 20_000)),
+        ]
+        var builder = RecordBatchBuilder(baseOffset: .zero, compression: .none)
+        for value in values {
+            let headers = value == values[2] ? [RecordHeader("__value_schema_id", Bytes("id"))] : []
+            builder.append(timestamp: Timestamp(1), key: nil, value: value, headers: headers)
+        }
+        let batch = try builder.build()
+        fixture.broker.records.withLock { $0 = batch }
+        let found =
+            try fixture.scan(from: 0, to: 4)["messages"]?.elements?.map { $0["framed"] ?? .null }
+            ?? []
+        #expect(found.map { $0["value"]?.text?.utf8.count } == [800, nil, 12, nil])
+        #expect(found.map { $0["headers"]?.elements?.count } == [0, nil, 1, nil])
+    }
+}
