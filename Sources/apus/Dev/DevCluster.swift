@@ -1,0 +1,83 @@
+internal import ApusPrimitives
+
+/// A broker, and perhaps a schema registry, that live as long as one command. They take free ports,
+/// and a directory that goes with them.
+struct DevCluster {
+    /// What a test wants that Kafka does not do by itself: a new group reads at once.
+    private static let settings = [
+        "listeners=PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms=0",
+    ]
+
+    private let directory: String
+    private var broker: DevDaemon?
+    private var registry: DevDaemon?
+
+    /// `HOST:PORT`
+    private var address: String { String(broker?.announced.split(separator: "/").last ?? "") }
+
+    /// Returns when both serve.
+    ///
+    /// - Parameters:
+    ///   - settings: the broker's, as `key=value`. They count over those that it has by itself.
+    ///   - log: a file for the broker's log that stays; nil for one that goes with the broker.
+    init(_ settings: [String], log: String?, hasSchemas: Bool, _ signals: ChildSignals)
+        throws(DevDaemon.NotStarted)
+    {
+        let parent = PosixProcess.variable("TMPDIR") ?? "/tmp"
+        directory = "\(parent)/apus-dev-\(UUID128.random(PosixRandom()))"
+        do throws(FileError) { try PosixFileSystem().createDirectory(directory) } catch {
+            throw .because("\(error)")
+        }
+        do throws(DevDaemon.NotStarted) {
+            let all = ["log.dirs=\(directory)/data"] + Self.settings + settings
+            broker = try DevDaemon(
+                "brokerd", all, in: directory, log: log ?? "\(directory)/log", signals)
+            if hasSchemas { registry = try startRegistry(signals) }
+        } catch {
+            end()
+            throw error
+        }
+    }
+
+    private func startRegistry(_ signals: ChildSignals) throws(DevDaemon.NotStarted) -> DevDaemon {
+        let settings = [
+            "bootstrap.servers=\(address)", "listeners=http://127.0.0.1:0", "records.listeners=",
+        ]
+        // These are meant for the command, and the gateway would take them for settings.
+        let hidden = PosixProcess.variables().keys.filter { name in
+            ["SCHEMA_REGISTRY_", "KAFKA_REST_"].contains { name.hasPrefix($0) }
+        }
+        // A gateway waits for ever for a broker that wants a login.
+        return try DevDaemon(
+            "gatewayd", settings, in: directory, log: "\(directory)/gatewayd.log", hiding: hidden,
+            patience: 60_000, signals)
+    }
+
+    /// Tells the commands that this process starts where the broker and the registry are.
+    func nameInEnvironment() {
+        PosixProcess.setVariable(ClusterOptions.variable, to: address)
+        // registry=http://127.0.0.1:8081
+        if let url = registry?.announced.split(separator: "=").last {
+            PosixProcess.setVariable("SCHEMA_REGISTRY_URL", to: String(url))
+        }
+        let configuration = "\(directory)/kcat.conf"
+        guard let file = try? PosixFileSystem().open(configuration, .replace),
+            (try? file.write(Bytes("bootstrap.servers=\(address)\n"), at: 0)) != nil
+        else { return }
+        PosixProcess.setVariable("KCAT_CONFIG", to: configuration)
+    }
+
+    /// A sentence for each daemon that has ended by itself.
+    func earlyEnds() -> [String] {
+        [("broker", broker), ("registry", registry)].compactMap { name, daemon in
+            daemon?.lastWords().map { "the \(name) ended before the command: \($0)" }
+        }
+    }
+
+    /// Ends them, and removes all that they had.
+    func end() {
+        registry?.end()
+        broker?.end()
+        PosixFileSystem().removeTree(directory)
+    }
+}
