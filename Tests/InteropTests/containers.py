@@ -38,7 +38,7 @@ class Image:
         self.folder = folder
         self.containers = 0
         root = _overlay(folder / "image", "/")
-        for name in ("brokerd", "apus"):
+        for name in ("brokerd", "gatewayd", "apus"):
             shutil.copy(programs / name, root / "usr/bin")
         for name in ("passwd", "group"):
             table = root / "etc" / name
