@@ -42,7 +42,7 @@ package struct ForcedQuorum: Sendable {
 
 extension ForcedQuorum {
     /// More than a partition's elections, and a cluster's producer ids, that a survivor can have missed.
-    private static let (leaderEpochGap, producerIDGap): (Int32, Int64) = (1 << 20, 1 << 32)
+    static let (leaderEpochGap, producerIDGap): (Int32, Int64) = (1 << 20, 1 << 32)
 
     /// The records that keep lost metadata from harming the partitions, which went on with it.
     ///

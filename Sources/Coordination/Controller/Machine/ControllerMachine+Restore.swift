@@ -1,0 +1,122 @@
+internal import ApusMetadata
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Restores a lost cluster's metadata from the records of a catalog.
+///
+/// The lost cluster went on after its last catalog, so leader epochs and producer ids skip ahead as in
+/// `ForcedQuorum`. Replicas are placed on the brokers of this cluster.
+extension ControllerMachine {
+    func recordsBeginningRestore(
+        _ request: AlterArchiveFolderRequest, _ context: DecisionContext
+    ) throws(Refusal) -> [MetadataRecord] {
+        if image.archiveFolder?.hasCatalog(of: request) == true { return [] }
+        guard image.archiveFolder?.catalogNumber ?? 0 == request.knownCatalog else {
+            throw Self.outdatedFolder
+        }
+        if let topic = image.topicsByName.first(where: { !TopicName.isInternal($0.name) }) {
+            throw Refusal(
+                .topicAlreadyExists,
+                "A restore needs a cluster without topics, and this one has '\(topic.name)'.")
+        }
+        let used = max(request.nextProducerId, image.nextProducerID.rawValue)
+        guard used < .max - 2 * ForcedQuorum.producerIDGap, request.catalogNumber > 0,
+            !request.name.isEmpty
+        else { throw Refusal(.invalidRequest, "The catalog's name or producer ids are not valid.") }
+        var folder = ArchiveFolder(name: request.name, identity: request.identity)
+        (folder.state, folder.note) = (.restoring, request.note)
+        (folder.catalogNumber, folder.catalogToken) = (request.catalogNumber, request.catalogToken)
+        folder.firstCatalog = request.catalogNumber
+        folder.restoredProducerIds = used + ForcedQuorum.producerIDGap
+        var ids = ProducerIdsRecord()
+        (ids.brokerId, ids.nextProducerId) = (-1, folder.restoredProducerIds)
+        return try recordsEnablingArchives(context) + [folder.record, .producerIds(ids)]
+    }
+
+    func recordsRestoring(
+        _ values: [Bytes], _ context: DecisionContext
+    ) throws(Refusal) -> [MetadataRecord] {
+        var given: [MetadataRecord] = []
+        for value in values {
+            guard let record = try? MetadataRecord.decode(value).record else {
+                throw Self.unrestorable("a record cannot be read")
+            }
+            given.append(record)
+        }
+        let records: [MetadataRecord]
+        if case .topic(let topic)? = given.first {
+            records = try recordsRestoring(topic, given.dropFirst(), context)
+        } else if given.allSatisfy(\.isOfWholeCluster) {
+            records = given
+        } else {
+            throw Self.unrestorable("a record has no place in a restore")
+        }
+        do {
+            _ = try image.applying(records, at: context.nextOffset, epoch: .none)
+        } catch {
+            throw Self.unrestorable("\(error)")
+        }
+        return records
+    }
+
+    private func recordsRestoring(
+        _ topic: TopicRecord, _ parts: ArraySlice<MetadataRecord>, _ context: DecisionContext
+    ) throws(Refusal) -> [MetadataRecord] {
+        if image.topic(topic.topicId) != nil { return [] }
+        guard image.topic(named: topic.name) == nil else {
+            throw Refusal(
+                .topicAlreadyExists,
+                "Topic '\(topic.name)' was created during the restore. Stop the clients, delete "
+                    + "it, and run the restore again.")
+        }
+        let former = parts.compactMap { if case .partition(let old) = $0 { old } else { nil } }
+        guard TopicName.problem(with: topic.name) == nil, topic.name != TopicName.clusterMetadata,
+            let factor = former.map(\.replicas.count).min(), factor > 0,
+            parts.allSatisfy({ $0.isPart(of: topic) })
+        else { throw Self.unrestorable("the records of topic '\(topic.name)' are not valid") }
+        let assignments = try place(
+            partitions: former.count, replicationFactor: min(factor, image.placeableBrokerCount),
+            context)
+        var placed = try partitionRecords(of: topic.topicId, from: 0, on: assignments)[...]
+        return [.topic(topic)]
+            + parts.map { part in
+                guard case .partition(let old) = part, case .partition(var new)? = placed.popFirst()
+                else { return part }
+                let gap = ForcedQuorum.leaderEpochGap
+                new.leaderEpoch = min(max(old.leaderEpoch, 0), .max - 2 * gap) + gap
+                return .partition(new)
+            }
+    }
+
+    private static func unrestorable(_ reason: String) -> Refusal {
+        Refusal(.invalidRequest, "The catalog cannot be restored: \(reason).")
+    }
+}
+
+extension MetadataImage {
+    fileprivate var placeableBrokerCount: Int {
+        brokers.values.count { !$0.isInControlledShutdown && !isCordoned($0) }
+    }
+}
+
+extension MetadataRecord {
+    fileprivate var isOfWholeCluster: Bool {
+        switch self {
+        case .config(let setting): setting.resourceType != ConfigResourceType.topic.rawValue
+        case .accessControlEntry, .clientQuota, .droppedArchive: true
+        default: false
+        }
+    }
+
+    fileprivate func isPart(of topic: TopicRecord) -> Bool {
+        switch self {
+        case .config(let setting):
+            setting.resourceType == ConfigResourceType.topic.rawValue
+                && setting.resourceName.exact == topic.name.exact
+        case .partition(let record): record.topicId == topic.topicId
+        case .topicArchive(let record): record.topicId == topic.topicId
+        case .archiveHead(let record): record.topicId == topic.topicId
+        default: false
+        }
+    }
+}
