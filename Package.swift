@@ -111,7 +111,10 @@ let package = Package(
         module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusArchive"]),
         module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
         module("Metrics", ["ApusRequests"]),
-        module("Server", ["ApusMetrics", "ApusConsole", "ApusZooKeeper", "ApusS3", "LogCore"]),
+        module("Keeper", ["ApusArchive", "ApusSettings"]),
+        module(
+            "Server",
+            ["ApusMetrics", "ApusKeeper", "ApusConsole", "ApusZooKeeper", "ApusS3", "LogCore"]),
 
         .target(name: "CApusAllocations", path: "Sources/CAllocations"),
         module(

@@ -2,20 +2,23 @@ internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusWireProtocol
 
-/// An offset that a group reached outside the cluster, as a cursor of an embedded store.
+/// An offset that a group reached outside the cluster: as a cursor of an embedded store, or in a lost cluster.
 package struct AdoptedOffset: Sendable {
     let partition: TopicPartition
     let topicID: TopicID
     let offset: Offset
     let committed: Timestamp
+    let metadata: String
 
     package init(
-        _ offset: Offset, in partition: TopicPartition, of topicID: TopicID, at time: Timestamp
+        _ offset: Offset, in partition: TopicPartition, of topicID: TopicID, at time: Timestamp,
+        metadata: String = ""
     ) {
         self.partition = partition
         self.topicID = topicID
         self.offset = offset
         committed = time
+        self.metadata = metadata
     }
 }
 
@@ -37,7 +40,7 @@ extension GroupShard {
         let records = adopted.filter { !keepsOwn(over: $0, group) }.map { one in
             var value = OffsetCommitValue()
             (value.offset, value.topicId) = (one.offset.rawValue, one.topicID)
-            value.leaderEpoch = -1
+            (value.leaderEpoch, value.metadata) = (-1, one.metadata)
             value.commitTimestamp = call.now.wall.rawValue
             return GroupRecord.offset(of: group, one.partition, value)
         }

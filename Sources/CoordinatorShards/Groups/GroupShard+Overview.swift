@@ -17,6 +17,7 @@ package struct GroupOverview: Sendable {
     package struct Position: Sendable {
         package let partition: TopicPartition
         package let committed: Offset
+        package let metadata: String
     }
 
     fileprivate let table: SharedMap<ExactString, CoordinatedGroup>
@@ -34,6 +35,12 @@ package struct GroupOverview: Sendable {
         }
     }
 
+    /// In the order of their ids, from the first or after `last`.
+    package func groupsWithOffsets(after last: String?) -> some Sequence<String> {
+        let last = last?.exact
+        return offsets.keys.from(last ?? "").lazy.filter { $0 != last }.map(\.text)
+    }
+
     /// How far the group has read, partition by partition in order. Offsets in open transactions do
     /// not count, nor those of deleted topics.
     package func positions(of group: String) -> [Position] {
@@ -42,7 +49,8 @@ package struct GroupOverview: Sendable {
             guard let offset = own[partition], topics.isCurrent(offset, of: partition.topic) else {
                 return nil
             }
-            return Position(partition: partition, committed: offset.offset)
+            return Position(
+                partition: partition, committed: offset.offset, metadata: offset.metadata)
         }
     }
 }

@@ -12,12 +12,14 @@ struct TroubleReport: Sendable {
 
     let storage: Storage
     let liveness: Liveness
+    var archive: (any ArchiveAdministration)?
     /// When the certificate of each listener expires.
     let certificateEnds: @Sendable () -> [(listener: String, end: Timestamp)]
 
     /// Blocks.
     func troubles(_ view: ClusterView) -> [BrokerTrouble] {
         liveness.troubles + directoryTroubles + replicaTroubles(view) + certificateTroubles
+            + (archive?.troubles ?? [])
     }
 
     private var directoryTroubles: [BrokerTrouble] {

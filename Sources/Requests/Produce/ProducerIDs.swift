@@ -18,8 +18,14 @@ package final class ProducerIDs: Sendable {
     private let controller: any ControllerAccess
     private let broker: BrokerID
     private let brokerEpoch: BrokerEpoch
+    private let lowest: @Sendable () -> Int64
 
-    init(controller: any ControllerAccess, broker: BrokerID, brokerEpoch: BrokerEpoch) {
+    /// - Parameter lowest: ids below it belong to the cluster that this one was restored from.
+    init(
+        controller: any ControllerAccess, broker: BrokerID, brokerEpoch: BrokerEpoch,
+        lowest: @escaping @Sendable () -> Int64 = { 0 }
+    ) {
+        self.lowest = lowest
         self.controller = controller
         self.broker = broker
         self.brokerEpoch = brokerEpoch
@@ -31,8 +37,9 @@ package final class ProducerIDs: Sendable {
             case give(ProducerID)
             case ask, wait, refuse
         }
+        let lowest = lowest()
         let step = state.withLock { state -> Step in
-            if let id = state.block.first {
+            if let id = state.block.first, id >= lowest {
                 state.block = id + 1..<state.block.upperBound
                 return .give(ProducerID(id))
             }

@@ -1,4 +1,5 @@
 package import ApusCoordination
+internal import ApusMetadata
 package import ApusNetworking
 package import ApusPrimitives
 package import ApusReplication
@@ -15,18 +16,22 @@ package enum BrokerRoutes {
         coordinators: Coordinators, storage: Storage, brokerEpoch: BrokerEpoch,
         longPolls: LongPolls, damage: DamageWatch, checks: ReadChecks, moves: ReplicaMoves,
         meters: BrokerMeters?, loops: [any EventLoop],
-        shares: ShareLeader, certificates: Certificates, contentLimit: Int, rules: AnswerRules
+        shares: ShareLeader, certificates: Certificates, contentLimit: Int, rules: AnswerRules,
+        archive: (any ArchiveAdministration)? = nil
     ) -> [RequestRouter] {
         let world = storage.world
         let leader = QuorumLeader(
             quorum: quorum, peers: peers, clusterID: storage.clusterID)
         let producerIDs = ProducerIDs(
-            controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch)
+            controller: controller, broker: configuration.nodeID, brokerEpoch: brokerEpoch
+        ) { view.now.image.archiveFolder?.restoredProducerIds ?? 0 }
         let topicCreation = coordinators.topicCreation
         let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
         let produce = ProduceHandler(
             view: view, world: world, contentLimit: contentLimit, verifier: coordinators.verifier)
-        let report = TroubleReport(storage: storage, liveness: view.liveness) { certificates.ends }
+        let report = TroubleReport(storage: storage, liveness: view.liveness, archive: archive) {
+            certificates.ends
+        }
         let clientRoutes = [
             produce.route,
             Route(
@@ -85,7 +90,7 @@ package enum BrokerRoutes {
         let routes =
             clientRoutes + securityRoutes(controller, view, isGuarded: rules.access != nil)
             + Route.ofSettings(of: configuration, controller, world.log) { view.now.image }
-            + groupRoutes(coordinators, shares, view)
+            + groupRoutes(coordinators, shares, view) + archiveRoutes(archive, coordinators, view)
             + transactionRoutes(coordinators, view, producerIDs, topicCreation, world.background)
         let announced = RequestRouter.announced(routes, and: ApiVersionsHandler.self)
         let versions = Route(
@@ -99,6 +104,16 @@ package enum BrokerRoutes {
                 routes + [versions], announced: announced, log: world.log, rules: rules,
                 meters: meters, connectionClosed: { shares.connectionClosed($0) })
         }
+    }
+
+    private static func archiveRoutes(
+        _ archive: (any ArchiveAdministration)?, _ coordinators: Coordinators, _ view: CurrentView
+    ) -> [Route] {
+        guard let archive else { return [] }
+        return [
+            Route(ManageArchiveHandler(archive: archive)),
+            Route(KeeperTaskHandler(view: view, coordinators: coordinators)),
+        ]
     }
 
     private static func securityRoutes(

@@ -41,6 +41,7 @@ package enum ControllerRoutes {
             controllerRoute(AlterArchivesRequest.self),
             controllerRoute(ControllerRegistrationRequest.self),
             controllerRoute(UpdateFeaturesRequest.self),
+            controllerRoute(AlterArchiveFolderRequest.self),
             Route(
                 ControllerHandler<CreateTopicsRequest>(controller: controller) { request in
                     !request.topics.allSatisfy { TopicName.isInternal($0.name) }

@@ -41,6 +41,7 @@ package final class Broker: Sendable {
     private let compaction: Compaction
     private let metrics: MetricsService?
     private let bucket: OpenBucket?
+    private let keeper: BrokerKeeper?
     /// Set at the end of the start, for `stop`.
     private let zooKeeper = Guarded<ZooKeeperNode?>(nil)
     /// One for all loops, or one for each.
@@ -171,6 +172,8 @@ package final class Broker: Sendable {
         let moves = ReplicaMoves(
             storage: storage, view: partitions.view, publication: publication,
             listDirectory: member.quorum.log.directory)
+        let clock = ClusterClock(configuration, view: partitions.view, network: peers, world: world)
+        keeper = BrokerKeeper(partitions, coordinators, member.channel, clock, peers, world)
         routers = BrokerRoutes.routers(
             configuration, view: partitions.view, controller: member.channel,
             quorum: member.quorum, peers: member.peers, coordinators: coordinators,
@@ -178,7 +181,8 @@ package final class Broker: Sendable {
             damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
             loops: network.loops, shares: shares, certificates: member.security.certificates,
             contentLimit: min(configuration.maxRequestBytes, memory?.opened ?? .max),
-            rules: Self.answerRules(memory, member.security, partitions.view, throttles, world))
+            rules: Self.answerRules(memory, member.security, partitions.view, throttles, world),
+            archive: keeper)
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage,
             quorum: member.quorum, controller: member.controller,
@@ -192,8 +196,7 @@ package final class Broker: Sendable {
         housekeeping = Housekeeping(
             storage: storage, view: partitions.view, loop: network.loops[0],
             intervalMilliseconds: Self.housekeepingMilliseconds(configuration),
-            publication: publication,
-            clock: ClusterClock(configuration, view: partitions.view, network: peers, world: world),
+            publication: publication, clock: clock,
             allOffline: { failed("no log directory can be used any more") })
         housekeeping.start(
             highWatermarkInterval: configuration.canHavePeers
@@ -235,6 +238,7 @@ package final class Broker: Sendable {
         if let heartbeats, let watches { handOver(heartbeats, watches) }
         zooKeeper.withLock { $0.take() }?.stop()
         metrics?.stop()
+        keeper?.stop()
         housekeeping.stop()
         compaction.stop()
         damage.stop()

@@ -1,0 +1,119 @@
+package import ApusArchive
+internal import ApusMetadata
+package import ApusNetworking
+package import ApusObjectStorage
+package import ApusPrimitives
+package import ApusSettings
+package import ApusWireProtocol
+
+/// A broker's part in keeping the cluster's folder: the keeper's rounds, the operator's commands, and what
+/// the health check is told. Callable from any thread.
+package final class ArchiveKeeper: Sendable {
+    private final class Parts {
+        var commands: ArchiveCommands?
+    }
+
+    /// Records are late when they have waited this long beyond the upload interval, in milliseconds.
+    private static let longestGrace: Int64 = 60_000
+
+    private let context: KeeperContext
+    private let settings: ArchiveConfiguration
+    private let scope: Scope
+    private let parts: LoopBound<Parts>
+    private let problem = Guarded<String?>(nil)
+
+    package init(
+        _ settings: ArchiveConfiguration, cluster: any KeptCluster, store: any ObjectStore,
+        reader: ArchiveReader, loop: any EventLoop, world: World
+    ) {
+        context = KeeperContext(cluster: cluster, store: store, reader: reader, world: world)
+        self.settings = settings
+        scope = Scope(on: loop)
+        parts = LoopBound(Parts(), on: loop)
+    }
+
+    package func start() {
+        scope.execute { [self] in
+            KeeperDriver(context, settings, in: scope) { [self] found in
+                problem.withLock { $0 = found }
+            }
+            .tick()
+        }
+    }
+
+    /// Requests that are under way get no response.
+    package func stop() {
+        scope.execute { [self] in
+            scope.end()
+            parts.value.commands = nil
+        }
+    }
+
+    package func manage(
+        _ request: ManageArchiveRequest,
+        _ answer: @escaping @Sendable (ManageArchiveResponse) -> Void
+    ) {
+        guard let command = ArchiveCommand(rawValue: request.command) else {
+            return answer(
+                .init(Refusal(.invalidRequest, "\(request.command) is not a known command.")))
+        }
+        if command == .describe { return answer(description) }
+        scope.execute { [self] in
+            let commands = parts.value.commands ?? ArchiveCommands(context, in: scope)
+            parts.value.commands = commands
+            switch command {
+            case .describe: break
+            case .resume: commands.resume(answer)
+            case .planRestore: commands.planRestore(of: request.folder, answer)
+            case .restore: commands.restore(request, answer)
+            }
+        }
+    }
+
+    package var troubles: [BrokerTrouble] {
+        guard let folder = context.cluster.image.archiveFolder else { return [] }
+        var found: [BrokerTrouble] = []
+        if folder.state == .halted { found.append(BrokerTrouble(.archiveHalted, folder.name)) }
+        if folder.state == .restoring {
+            found.append(BrokerTrouble(.restoreUnfinished, folder.name))
+        }
+        let backlog = context.cluster.backlog
+        let waited = backlog.partitions.map { milliseconds(since: $0.since) }.max() ?? 0
+        if let reason = backlog.problem ?? problem.withLock({ $0 }) {
+            found.append(BrokerTrouble(.archiveFails, reason, waited / 1000))
+        }
+        let interval = settings.intervalMilliseconds
+        if waited > interval
+            + min(max(interval, 2 * settings.appendIntervalMilliseconds), Self.longestGrace)
+        {
+            let bytes = backlog.partitions.reduce(0) { $0 + $1.bytes }
+            found.append(BrokerTrouble(.archiveLags, "\(bytes)", waited / 1000))
+        }
+        return found
+    }
+
+    private var description: ManageArchiveResponse {
+        let (image, backlog) = (context.cluster.image, context.cluster.backlog)
+        let waiting = Dictionary(backlog.partitions.map { ($0.id, $0) }) { first, _ in first }
+        var response = context.response
+        response.warnings = [backlog.problem, problem.withLock { $0 }].compactMap { $0 }
+        for topic in image.topicsByName where topic.archive != nil {
+            var result = ManageArchiveResponse.Topic()
+            result.name = topic.name
+            for partition in topic.partitions where partition.leader == context.cluster.node {
+                var part = ManageArchiveResponse.Partition(partition.index, of: topic)
+                let own = waiting[TopicPartition(topic: topic.name, partition: partition.index)]
+                (part.waitingBytes, part.waitingMs) = (
+                    own?.bytes ?? 0, milliseconds(since: own?.since)
+                )
+                result.partitions.append(part)
+            }
+            if !result.partitions.isEmpty { response.topics.append(result) }
+        }
+        return response
+    }
+
+    private func milliseconds(since time: Timestamp?) -> Int64 {
+        time.map { max(context.world.clock.wall().rawValue - max($0.rawValue, 0), 0) } ?? 0
+    }
+}

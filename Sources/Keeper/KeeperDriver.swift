@@ -1,0 +1,153 @@
+internal import ApusArchive
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusObjectStorage
+internal import ApusPrimitives
+internal import ApusSettings
+internal import ApusWireProtocol
+
+/// What the parts of a broker's keeper work with.
+struct KeeperContext: Sendable {
+    let cluster: any KeptCluster
+    let store: any ObjectStore
+    let reader: ArchiveReader
+    let world: World
+
+    func catalogs(of folder: String) -> CatalogStore {
+        CatalogStore(folder: folder, in: store, world)
+    }
+}
+
+/// Carries out the effects of a `KeeperMachine`. On the scope's loop.
+final class KeeperDriver {
+    private let context: KeeperContext
+    private let scope: Scope
+    private let tickMilliseconds: Int64
+    /// Gets the machine's problem after each step.
+    private let report: (String?) -> Void
+    private var machine: KeeperMachine
+    /// Ends when the machine cancels its effects.
+    private var term: Scope
+    /// The catalog that was read or written last.
+    private var known: (name: CatalogName, catalog: Catalog)?
+    private var draft: Catalog?
+
+    init(
+        _ context: KeeperContext, _ settings: ArchiveConfiguration, in scope: Scope,
+        report: @escaping (String?) -> Void
+    ) {
+        self.context = context
+        self.scope = scope
+        self.report = report
+        let timing = KeeperMachine.Timing(
+            catalog: settings.catalogIntervalMilliseconds,
+            sweep: settings.sweepIntervalMilliseconds,
+            deleteDelay: settings.deleteDelayMilliseconds)
+        machine = KeeperMachine(timing, random: context.world.random)
+        tickMilliseconds = min(500, timing.catalog)
+        term = scope.makeChild()
+    }
+
+    func tick() {
+        step(.tick)
+        scope.schedule(after: tickMilliseconds) { [self] in tick() }
+    }
+
+    private func step(_ event: KeeperEvent) {
+        let image = context.cluster.image
+        let keeper = image.brokers.values.first { !$0.isFenced }?.id
+        let folder = keeper == context.cluster.node ? image.archiveFolder : nil
+        for effect in machine.step(event, folder, at: scope.loop.now) {
+            if case .cancel = effect {
+                exchange(&term, with: scope.makeChild()).end()
+                (known, draft) = (nil, nil)
+            } else if let folder {
+                perform(effect, folder)
+            }
+        }
+        report(machine.problem)
+    }
+
+    private func perform(_ effect: KeeperEffect, _ folder: ArchiveFolder) {
+        let (catalogs, cluster) = (context.catalogs(of: folder.name), context.cluster)
+        switch effect {
+        case .cancel: break
+        case .log(let level, let line): context.world.log(level, line)
+        case .readIdentity:
+            catalogs.keys.readIdentity(
+                from: context.store, then: next { self.step(.identityRead($0)) })
+        case .writeIdentity:
+            catalogs.keys.writeIdentity(
+                folder.identity, to: context.store, then: next { self.step(.done) })
+        case .listCatalogs: catalogs.list(next { self.step(.catalogsListed($0, now: cluster.now)) })
+        case .draft(let last): load(last, from: catalogs)
+        case .alter(let request):
+            cluster.alter(request, term.callback { [self] in altered(request, $0) })
+        case .upload(let name):
+            guard let catalog = draft.take() else { return }
+            let written = next { [self] in
+                known = (name, catalog)
+                step(.done)
+            }
+            catalogs.write(catalog, as: name, written)
+        case .sweep(let base, let older):
+            let sweep = Sweep(catalogs, context.reader, cluster, term) { [self] error in
+                step(
+                    .swept(problem: error.map { "garbage in the bucket cannot be deleted: \($0)" }))
+            }
+            sweep.run(base: base, older: older)
+        }
+    }
+
+    /// A completion that goes on with the round, or fails it.
+    private func next<Value: Sendable>(_ body: @escaping (Value) -> Void) -> ArchiveCompletion<
+        Value
+    > {
+        term.callback { [self] (result: Result<Value, ArchiveError>) in
+            switch result {
+            case .success(let value): body(value)
+            case .failure(let error): step(.failed("no catalog can be written: \(error)"))
+            }
+        }
+    }
+
+    private func altered(_ request: AlterArchiveFolderRequest, _ refusal: Refusal?) {
+        if refusal == nil, request.change == FolderChange.halt.rawValue {
+            context.world.log(
+                .error,
+                "another cluster has written \(request.note) to this cluster's folder \(request.name). "
+                    + "Uploads, eviction and sweeps are halted until apus archive resume")
+        }
+        step(refusal == nil ? .done : .failed(nil))
+    }
+
+    // MARK: Drafting
+
+    private func load(_ last: CatalogName?, from catalogs: CatalogStore) {
+        guard let last, last != known?.name else {
+            return makeDraft(catalogs, isLastKnown: last != nil)
+        }
+        let loaded = next { [self] (catalog: Catalog?) in
+            if let catalog { known = (last, catalog) }
+            makeDraft(catalogs, isLastKnown: catalog != nil)
+        }
+        catalogs.read(last) { result in
+            loaded(result.map { $0 }.flatMapError { $0.isLoss ? .success(nil) : .failure($0) })
+        }
+    }
+
+    private func makeDraft(_ catalogs: CatalogStore, isLastKnown: Bool) {
+        GroupSurvey.run(in: context.cluster, term) { [self] survey in
+            let (image, last) = (context.cluster.image, known?.catalog)
+            let drafted = next { [self] (result: (catalog: Catalog, isChanged: Bool)) in
+                draft = result.catalog
+                step(.drafted(isChanged: result.isChanged || !isLastKnown))
+            }
+            catalogs.inBackground(
+                {
+                    let catalog = Catalog(of: image, groups: survey.groups(fallingBackOn: last))
+                    return .success((catalog, catalog.encoded != last?.encoded))
+                }, drafted)
+        }
+    }
+}

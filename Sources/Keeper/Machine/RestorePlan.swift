@@ -1,0 +1,121 @@
+package import ApusMetadata
+package import ApusPrimitives
+internal import ApusRecordFormat
+package import ApusWireProtocol
+
+/// What a restore does with a catalog, and what it cannot bring back.
+package struct RestorePlan: Sendable {
+    /// Metadata records or offsets in one request. With the longest metadata, the offsets take 400 KB.
+    private static let (recordLimit, offsetLimit) = (1000, 100)
+    private static let namesShown = 10
+
+    package let catalog: Catalog
+    private let image: MetadataImage
+
+    package init(_ catalog: Catalog) throws(SnapshotError) {
+        self.catalog = catalog
+        image = try catalog.image()
+    }
+
+    /// The records of each request to the controller. ACLs come before the topics that they guard.
+    package var metadata: [[Bytes]] {
+        catalog.cluster.split(every: Self.recordLimit) + catalog.topics
+    }
+
+    /// One for each partition that may have an open transaction.
+    ///
+    /// - Parameter limit: the first producer id of the new cluster.
+    package func aborts(below limit: Int64) -> [KeeperTaskRequest] {
+        image.topicsByName.flatMap { topic in
+            topic.partitions.filter { topic.archive?.head(of: $0.index)?.isEmpty == false }
+                .messages { (request: inout KeeperTaskRequest, partition) in
+                    (request.task, request.producerIdLimit) = (
+                        KeeperTask.abortTransactions.rawValue, limit
+                    )
+                    (request.topic, request.partition) = (topic.name, partition.index.rawValue)
+                }
+        }
+    }
+
+    /// The groups' offsets, none of them beyond the end of its partition.
+    package var commits: [KeeperTaskRequest] {
+        catalog.groups.flatMap { group in
+            group.offsets.compactMap(lowered).split(every: Self.offsetLimit)
+                .messages { (request: inout KeeperTaskRequest, offsets) in
+                    request.task = KeeperTask.restoreOffsets.rawValue
+                    (request.group, request.offsets) = (group.id, offsets)
+                }
+        }
+    }
+
+    private func lowered(_ kept: Catalog.GroupOffset) -> KeeperTaskRequest.RestoredOffset? {
+        guard let topic = image.topic(kept.topic), topic.has(kept.partition) else { return nil }
+        let end = topic.archive?.head(of: kept.partition)?.nextOffset ?? .zero
+        var offset = KeeperTaskRequest.RestoredOffset()
+        (offset.topicId, offset.partition) = (kept.topic, kept.partition.rawValue)
+        (offset.offset, offset.metadata) = (min(kept.offset, end).rawValue, kept.metadata)
+        return offset
+    }
+
+    package var topics: [ManageArchiveResponse.Topic] {
+        image.topicsByName.messages { result, topic in
+            result.name = topic.name
+            result.partitions = topic.partitions.map { .init($0.index, of: topic) }
+        }
+    }
+
+    /// What is lost, a sentence each.
+    ///
+    /// - Parameter cluster: the one that restores.
+    package func losses(in cluster: MetadataImage) -> [String] {
+        var losses = [
+            "records that were not archived when the catalog was written are lost; open transactions "
+                + "are aborted, and a committed one may survive in only some of its partitions",
+            "share groups lose their progress",
+        ]
+        func add(_ what: String, _ names: [String]) {
+            if names.isEmpty { return }
+            let rest = names.count - Self.namesShown
+            let list = names.prefix(Self.namesShown).joined(separator: ", ")
+            losses.append("\(what): \(list)\(rest > 0 ? " and \(rest) more" : "")")
+        }
+        let topics = Array(image.topicsByName)
+        add(
+            "compacted and untiered topics return empty, and need apus restore from a backup",
+            topics.filter { $0.archive == nil }.map(\.name))
+        if catalog.userCount > 0 {
+            losses.append(
+                "passwords are not in the bucket; users to set again with apus user set: \(catalog.userCount)"
+            )
+        }
+        add(
+            "sensitive settings and those of single brokers must be set again",
+            catalog.omittedSettings)
+        let brokers = cluster.brokers.count
+        add(
+            "topics get fewer replicas than they had, unless more than \(brokers) brokers are started first",
+            topics.filter { $0.partitions.contains { $0.replicas.count > brokers } }.map(\.name))
+        if cluster.nextProducerID.rawValue > 0, cluster.archiveFolder?.state != .restoring {
+            losses.append(
+                "producers have already used this cluster; restart them after the restore, or their "
+                    + "records may be taken for duplicates")
+        }
+        return losses
+    }
+}
+
+extension ManageArchiveResponse.Partition {
+    /// What the partition's head says.
+    init(_ index: PartitionIndex, of topic: TopicImage) {
+        self.init()
+        partitionIndex = index.rawValue
+        guard let head = topic.archive?.head(of: index) else { return }
+        (startOffset, endOffset, size) = (head.start.rawValue, head.nextOffset.rawValue, head.size)
+    }
+}
+
+extension Array {
+    fileprivate func split(every limit: Int) -> [[Element]] {
+        stride(from: 0, to: count, by: limit).map { Array(self[$0..<Swift.min($0 + limit, count)]) }
+    }
+}
