@@ -249,6 +249,7 @@ let package = Package(
                 "ApusRecordFormat", "ApusPrimitives",
             ]),
         tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
+        tests("KeeperTests", ["ApusKeeper", "apus", "ApusBrokerHarness"]),
         tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
         tests("GatewayHTTPTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),

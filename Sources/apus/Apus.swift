@@ -35,6 +35,7 @@ enum Apus {
         [
             TopicCommands.family, GroupCommands.family, PartitionCommands.family,
             TransactionCommands.family, BrokerCommands.family, QuorumCommands.family,
+            ArchiveCommands.family,
             ConfigCommands.family, FeatureCommands.family, ACLCommands.family, UserCommands.family,
             QuotaCommands.family, PerfCommands.family, MigrateCheck.family,
             SchemaCommands.family,
@@ -148,6 +149,7 @@ enum Apus {
           backup DIRECTORY                 copies a running cluster, or what is new
           restore DIRECTORY                restores a backup, or single topics
           prune DIRECTORY                  removes kept copies from a backup
+          archive status|restore|resume    the bucket of tiered storage
           log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.

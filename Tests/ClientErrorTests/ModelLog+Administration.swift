@@ -22,6 +22,7 @@ extension ModelLog {
         case .listTransactions: make { $0.errorCode = codes.whole } as ListTransactionsResponse
         case .unregisterBroker: make { $0.errorCode = codes.whole } as UnregisterBrokerResponse
         case .updateFeatures: make { $0.errorCode = codes.whole } as UpdateFeaturesResponse
+        case .manageArchive: make { $0.errorCode = codes.whole } as ManageArchiveResponse
         case .addRaftVoter: make { $0.errorCode = codes.whole } as AddRaftVoterResponse
         case .removeRaftVoter: make { $0.errorCode = codes.whole } as RemoveRaftVoterResponse
         case .describeLogDirs: make { $0.errorCode = codes.whole } as DescribeLogDirsResponse

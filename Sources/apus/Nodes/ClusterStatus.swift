@@ -11,8 +11,8 @@ struct ClusterStatus: ClusterCommand {
         if its controllers have a leader and follow it, every broker is active and
         responds, every log directory works, all replicas are whole and in sync, and no
         share group is stalled. Otherwise the exit code is 1. A disk that is over 90%
-        full is a warning, and so is a certificate near its end. Only what this user
-        may see is checked.
+        full is a warning, and so is a certificate near its end, or an archive that is
+        behind. Only what this user may see is checked.
 
           --wait-healthy          waits until it is healthy, up to --timeout
           --watch                 refreshes every two seconds

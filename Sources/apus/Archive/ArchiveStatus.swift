@@ -1,0 +1,102 @@
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// `apus archive`: the bucket of a cluster with tiered storage.
+enum ArchiveCommands {
+    static var family: CommandFamily {
+        CommandFamily(
+            word: "archive",
+            commands: [
+                ("status", ArchiveStatus.self), ("restore", ArchiveRestore.self),
+                ("resume", ArchiveResume.self),
+            ])
+    }
+}
+
+/// `apus archive status`.
+struct ArchiveStatus: ClusterCommand {
+    static let help = """
+        usage: apus archive status [--watch]
+
+        Shows the cluster's folder in the bucket. For each tiered topic it shows what is
+        archived, what waits for upload, and for how long. The exit code is 1 if the
+        archive is halted, a restore is unfinished, or the bucket fails.
+
+          --watch                 refreshes every two seconds
+
+          $ apus archive status
+
+        """
+
+    static let options = [Option("--watch")]
+
+    init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        let (reports, failures) = try await session.admin.archiveReports()
+        var code = failures.reduce(ExitCode.success) { $0.combined(with: session.say($1)) }
+        guard var all = reports.map(\.response).max(by: { $0.catalogNumber < $1.catalogNumber })
+        else { return code }
+        all.topics = reports.flatMap(\.response.topics)
+        all.warnings = reports.sorted { $0.broker < $1.broker }.flatMap { report in
+            report.response.warnings.map { "broker \(report.broker): \($0)" }
+        }
+        if let advice = Self.advice[all.state] { all.warnings.insert(advice, at: 0) }
+        if !all.warnings.isEmpty { code = code.combined(with: .failed) }
+        ArchiveReport(all, isPlan: false).write(session)
+        return code
+    }
+
+    /// By state, which is ASCII.
+    private static let advice = [
+        "halted":
+            "another cluster writes to this folder; stop one of the two, and run apus archive "
+            + "resume on the other",
+        "restoring": "the restore has not finished; apus archive restore --execute completes it",
+    ]
+}
+
+/// `apus archive resume`.
+struct ArchiveResume: ClusterCommand {
+    static let help = """
+        usage: apus archive resume
+
+        A cluster halts its uploads, eviction and sweeps when it finds that another one
+        writes to its folder, such as a copy or a restored cluster. Stop the other
+        cluster within remote.storage.delete.delay.ms, and then resume this one.
+
+          $ apus archive resume
+
+        """
+
+    static let options: [Option] = []
+
+    init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }
+
+    func run(_ session: ClusterSession) async throws -> ExitCode {
+        let response = try await session.admin.manageArchive(.resume, at: session.archiveBroker())
+        let isResumed = response.state == "halted"
+        if session.usesJSON {
+            var object = JSONObject(session.output)
+            object.add("folder", response.folder)
+            object.add("resumed", isResumed)
+            object.end()
+        } else {
+            let outcome = isResumed ? "has resumed" : "is not halted; it is \(response.state)"
+            session.output.write(line: "the archive \(outcome)")
+        }
+        return .success
+    }
+}
+
+extension ClusterSession {
+    /// The same broker each time, so that a repeated command finds the restore that it has begun.
+    func archiveBroker() async throws -> BrokerID {
+        guard
+            let broker = try await cluster.describe(topics: [], by: deadline).brokers.map(\.id)
+                .min()
+        else { throw ClientError.invalid("the cluster has no broker; start one") }
+        return broker
+    }
+}
