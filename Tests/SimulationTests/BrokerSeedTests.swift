@@ -39,6 +39,7 @@ struct BrokerSeedTests {
             .keptEpoch, .unverifiedTransactions, .lateMarkers, .forgottenTransactions,
             .uncommittedReads, .offsetsOutside, .forgottenRanges, .shortLocks, .releaseAsAcceptance,
             .droppedLetters, .resetShareState,
+            .reusedNames, .hastySweep, .evictedEpochs, .nearAborts, .shortRestore, .idleSweep,
             .quietPartition, .lateProposalResponse, .deletionAcrossLeaders, .fetchAtFormerLeader,
             .ignoredSuccessor, .epochOutsideLock, .electedDuringTruncation, .verificationLostInMove,
             .releaseAfterReopening,

@@ -108,6 +108,12 @@ final class ClusterScene: ClientScene {
         }
     }
 
+    /// The cluster is lost. Its nodes are down, each with a new disk.
+    func replaceDisks(with disks: [DiskState]) {
+        for (node, disk) in zip(nodes, disks) { node.replaceDisk(with: disk) }
+        (metadataOffset, metadata) = (.none, trace.map { MetadataTrace($0) })
+    }
+
     /// Cuts a node off from the others. After so many milliseconds all ways are open again.
     func isolate(_ node: SimulatedNode, milliseconds: Int64) {
         for other in nodes where other !== node {

@@ -1,5 +1,6 @@
 internal import ApusMetadata
 internal import ApusNetworking
+internal import ApusObjectStorage
 internal import ApusPrimitives
 internal import ApusServer
 internal import ApusSettings
@@ -88,6 +89,8 @@ final class SimulatedNode: @unchecked Sendable {
     /// These observe the disk of each process that starts from now on.
     var whenDiscarding: Discard.Observer?
     var whenAppending: SimulatedDisk.AppendObserver?
+    /// Gives each process that starts from now on its bucket.
+    var makeObjectStore: ((Lifetime, _ trace: (any LogSink)?) -> any ObjectStore)?
 
     private var broker: Broker? {
         if case .up(_, let process) = state { process as? Broker } else { nil }
@@ -178,11 +181,13 @@ final class SimulatedNode: @unchecked Sendable {
             judge.require(run.hadTrouble.isSet, "node \(id) gives up: \(reason)")
             agenda.after(milliseconds: 0) { [weak self] in self?.whenGivenUp() }
         }
+        let objects = makeObjectStore?(run.lifetime, trace)
         let thread = SimulatedThread(agenda.clock) { [configuration] in
             do throws(StartError) {
                 if configuration.roles.contains(.broker) {
                     outcome.process = try Broker.start(
-                        configuration, world: world, network: network, failed: failed)
+                        configuration, world: world, network: network, objects: objects,
+                        failed: failed)
                 } else {
                     outcome.process = try ControllerNode(
                         configuration, world: world, network: network, failed: failed)
@@ -287,6 +292,13 @@ final class SimulatedNode: @unchecked Sendable {
         restored.powerLossCount = max(backup.powerLossCount, content.powerLossCount) + 1
         state = .down(restored)
         trace?(.info, "is restored from a backup")
+    }
+
+    /// The machine goes dark, and gets another disk, which knows nothing of its cluster.
+    func replaceDisk(with content: DiskState) {
+        losePower(.nothing)
+        restore(content)
+        lastImage = nil
     }
 
     /// Edits its listeners and `controller.quorum.voters`. The node must be down.

@@ -115,6 +115,20 @@ package enum Sabotage: String, CaseIterable, Sendable {
     /// A share partition is initialized again while it is in use.
     case resetShareState
 
+    // Tiered storage, one for each invariant, see `isOfArchive`
+    /// Another attempt at a version writes its manifest over the earlier one.
+    case reusedNames
+    /// The keeper takes every catalog to be older than the delay.
+    case hastySweep
+    /// A leader does not know the epochs of archived records.
+    case evictedEpochs
+    /// A fetch misses the aborts whose markers lie beyond its records.
+    case nearAborts
+    /// A restored archive lacks its first record.
+    case shortRestore
+    /// Sweeps leave manifests behind.
+    case idleSweep
+
     // Races that the server once had, see `isRace`. It asks for them with `isSabotaged`.
     /// A follower's session reads twice, and goes quiet on a partition that became led in between.
     case quietPartition
@@ -219,6 +233,12 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
+    /// `ArchiveSeed` finds it.
+    package var isOfArchive: Bool {
+        [.reusedNames, .hastySweep, .evictedEpochs, .nearAborts, .shortRestore, .idleSweep]
+            .contains(self)
+    }
+
     package var disk: DiskDefects {
         switch self {
         case .skippedSync: .segmentSyncIsIgnored
@@ -280,6 +300,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
         case .releaseAsAcceptance: MistakenAcknowledgement(.release, as: .accept)
         case .droppedLetters: MistakenAcknowledgement(.reject, as: .gap)
         case .resetShareState: ResetShareState()
+        case .evictedEpochs: EvictedEpochs()
+        case .nearAborts: NearAborts()
         default: nil
         }
     }

@@ -12,7 +12,7 @@ struct SeedOptions {
     private(set) var sabotage: String?
 
     static let usage =
-        "simulate [cluster|balance|transactions|shares|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
+        "simulate [cluster|balance|transactions|shares|archive|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
 
     init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
         self.subject = subject

@@ -8,6 +8,7 @@ enum SeedSubject: String {
     case balance
     case transactions
     case shares
+    case archive
     case client
     case quorum
 
@@ -17,7 +18,7 @@ enum SeedSubject: String {
     /// Ways to break it on purpose.
     var sabotages: [String] {
         switch self {
-        case .broker, .cluster, .balance, .transactions, .shares, .client:
+        case .broker, .cluster, .balance, .transactions, .shares, .archive, .client:
             Sabotage.allCases.map(\.rawValue)
         case .quorum: QuorumSabotage.allCases.map(\.rawValue)
         }
@@ -58,6 +59,9 @@ enum SeedSubject: String {
                     seed: seed, sabotage: sabotage, isInterleaved: isInterleaved, trace: trace
                 ).run()
             ]
+        case .archive:
+            let sabotage = Sabotage(rawValue: sabotage) ?? .none
+            return [try ArchiveSeed(seed: seed, sabotage: sabotage, trace: trace).run()]
         case .client:
             let sabotage = Sabotage(rawValue: sabotage) ?? .none
             return [try ClientSeed(seed: seed, sabotage: sabotage, trace: trace).run()]

@@ -1,0 +1,31 @@
+import ApusSimulation
+import Testing
+
+@Suite("Tiered storage in the simulator")
+struct ArchiveSeedTests {
+    @Test("the archive stays whole through each event", arguments: ArchiveSeed.Event.allCases)
+    func legal(event: ArchiveSeed.Event) throws {
+        #expect(try ArchiveSeed(seed: 1, event: event).run().batches > 0)
+    }
+
+    @Test("a seed replays exactly")
+    func replay() throws {
+        #expect(try isRepeatable { try ArchiveSeed(seed: 2, event: .restore).run().fingerprint })
+    }
+
+    /// One for each invariant, with what its checker says.
+    private static let symptoms: [Sabotage: String] = [
+        .reusedNames: "is written twice", .hastySweep: "needs it", .evictedEpochs: "ends epoch",
+        .nearAborts: "against their marker", .shortRestore: "not a prefix",
+        .idleSweep: "the garbage",
+    ]
+
+    @Test("broken tiering is found out", arguments: Sabotage.allCases.filter(\.isOfArchive))
+    func sabotage(_ sabotage: Sabotage) throws {
+        let symptom = try #require(Self.symptoms[sabotage])
+        let event: ArchiveSeed.Event = sabotage == .shortRestore ? .restore : .nothing
+        searchSeeds(for: sabotage, from: 1, limit: 200, symptoms: [symptom]) {
+            try ArchiveSeed(seed: $0, sabotage: $1, event: event).run()
+        }
+    }
+}
