@@ -250,7 +250,7 @@ let package = Package(
             ]),
         tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
         tests("KeeperTests", ["ApusKeeper", "apus", "ApusBrokerHarness"]),
-        tests("TieringTests", ["ApusSimulation", "ApusLogInspection"]),
+        tests("TieringTests", ["ApusServer", "ApusClient"]),
         tests("GatewayHTTPTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
         tests(

@@ -34,9 +34,12 @@ import Testing
         let log = try directory.createLog(
             id, topicID: UUID128(high: 3, low: 3), configuration: configuration)
         for (number, epoch) in epochs.enumerated() {
-            let bytes = try batch(
-                number, producer: number == 1 ? 7 : nil, inTransaction: number == 1)
-            try log.append(bytes, leaderEpoch: LeaderEpoch(epoch), now: Timestamp(time(of: 0)))
+            let producer = RecordBatchBuilder.Producer(
+                id: ProducerID(7), epoch: ProducerEpoch(0), baseSequence: 0)
+            var builder = RecordBatchBuilder(
+                producer: number == 1 ? producer : .none, isTransactional: number == 1)
+            builder.append(timestamp: Timestamp(1), key: nil, value: Bytes("\(number)"))
+            try log.append(builder.build(), leaderEpoch: LeaderEpoch(epoch), now: Timestamp(1))
         }
         log.highWatermark = Offset(Int64(epochs.count))
         log.noteArchive(head.archive, head: head)
