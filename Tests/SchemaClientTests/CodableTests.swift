@@ -191,6 +191,19 @@ private struct Stamped: Codable, Equatable {
         #expect(mock.contents.log.sorted() == ["GET /schemas/ids/1", "GET /schemas/ids/2"])
     }
 
+    @Test("one properties file serves the client and the registry")
+    func properties() async throws {
+        let properties = [
+            "bootstrap.servers": "127.0.0.1:1", "schema.registry.url": mock.url,
+            "bearer.auth.token": "t",
+        ]
+        #expect(try KafkaSettings(properties: properties).servers == "127.0.0.1:1")
+        var settings = try SchemaRegistrySettings(properties: properties)
+        settings.timeout = .seconds(600)
+        try await SchemaRegistry(settings).register("\"int\"", subject: "s")
+        #expect(mock.contents.authorization == "Bearer t")
+    }
+
     @Test("a call goes on to the next instance, and no message or description shows a password")
     func instances() async throws {
         let secured = mock.url.replacing("//", with: "//ann:s%40fe@")

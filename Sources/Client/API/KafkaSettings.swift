@@ -59,6 +59,9 @@ public struct KafkaSettings: Sendable {
         try producer.read(&reader)
         try consumer.read(&reader)
         security = KafkaSecurity(&reader)
+        // One file may serve `SchemaRegistrySettings` too.
+        let ofRegistry = ["schema.registry.", "basic.auth.", "bearer.auth."]
+        _ = reader.take { name in ofRegistry.contains { name.hasPrefix($0) } }
         try reader.finish()
     }
 
