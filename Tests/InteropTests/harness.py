@@ -101,8 +101,9 @@ class Context:
         try:
             cluster.start()
             # librdkafka keeps the first list of brokers that it gets, and an admin request for a broker
-            # that is not in it waits until it times out.
-            for node in cluster.nodes:
+            # that is not in it waits until it times out. A secured listener closes a bare connection.
+            is_open = (settings or {}).get("inter.broker.listener.name", "PLAINTEXT") == "PLAINTEXT"
+            for node in cluster.nodes if is_open else []:
                 require(f"brokers that {node.name} lists", cluster.SIZE, lambda: count_brokers(node))
             yield cluster
             for node in cluster.nodes:
