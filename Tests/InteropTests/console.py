@@ -398,7 +398,7 @@ SCENARIOS = {
     more.a_search_says_what_it_understands: ([1], {}),
     more.binary_values_are_explained: ([1], {}),
     more.records_are_decoded_by_their_schemas: ([1], {}),
-    more.records_are_decoded_with_the_rights_of_the_user: ([1], CLOSED),
+    more.records_are_decoded_with_the_rights_of_the_user: ([3], CLOSED),
     more.transactions_are_listed_and_their_messages_marked: ([3], {}),
     more.messages_are_exported_whole_and_stay_text: ([1], {}),
     more.a_message_is_produced_with_headers: ([1], WRITABLE),

@@ -78,11 +78,16 @@ def binary_values_are_explained(stage, page):
 def decoding_gateway(stage: Any, page: Any, settings: dict[str, str]) -> Iterator[Gateway]:
     """A gateway that the console knows, and in `payments` a record with a schema and one without."""
     broker = stage.brokers[0]
-    with Gateway(beside(broker.brokerd), broker.directory / "gateway", broker.address, settings) as gateway:
+    with Gateway(
+        beside(broker.brokerd), broker.directory / "gateway", broker.address, settings
+    ) as gateway:
         schema = 'syntax = "proto3"; message Payment { string payer = 1; int64 cents = 2; }'
         body = json.dumps({"schemaType": "PROTOBUF", "schema": schema}).encode()
         # node:ours
-        headers = {"Content-Type": JSON, **({"Authorization": "Basic bm9kZTpvdXJz"} if settings else {})}
+        headers = {
+            "Content-Type": JSON,
+            **({"Authorization": "Basic bm9kZTpvdXJz"} if settings else {}),
+        }
         urlopen(Request(f"{gateway.url}/subjects/payments-value/versions", body, headers)).close()
         payment = b"\0\0\0\0\1\0\x0a\x90\3<b>" + b"A" * 397 + b"\x10\x07"
         stage.produce("payments", [payment, struct.pack(">q", 2**24)])
