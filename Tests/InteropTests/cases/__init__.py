@@ -21,6 +21,7 @@ MODULES = (
     "groups",
     "shares",
     "transactions",
+    "protobuf",
     "swift_client",
     "avro_oracles",
     "schemas",
