@@ -1,3 +1,4 @@
+import ApusCoordination
 import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
@@ -89,6 +90,68 @@ import Testing
                 try await cluster.produce(batch(40), to: "t", on: 3).errorCode == 0
             }
             #expect(try await cluster.read("t", on: 3) == Array(0...40))
+        }
+    }
+
+    @Test("a segment that is lost from the disk is read from the archive")
+    func lostSegment() async throws {
+        let settings = [
+            "log.local.retention.bytes": "-1", "log.retention.check.interval.ms": "600000",
+        ]
+        try await TieredCluster.run(settings) { cluster in
+            try await cluster.create("t")
+            try await cluster.write(0..<30, to: "t")
+            try await cluster.eventually("archived") {
+                try cluster.head(of: "t")?.end == Offset(30)
+            }
+            let log = try cluster.log(of: "t")
+            let lost =
+                log.directoryPath + "/" + LogFileName.name(try log.segments[1].baseOffset, .log)
+            await cluster.stop(1)
+            try PosixFileSystem().remove(lost)
+            try await cluster.start(1)
+            try await cluster.eventually("all is read") {
+                try await cluster.read("t") == Array(0..<30)
+            }
+        }
+    }
+
+    @Test("only the leader changes a head, and only that of the topic's present archive")
+    func heads() async throws {
+        try await TieredCluster.run { cluster in
+            try await cluster.create("t")
+            try await cluster.write(0..<3, to: "t")
+            try await cluster.evict("t")
+            let old = try #require(try cluster.head(of: "t"))
+            var deletion = DeleteTopicsRequest()
+            (deletion.topicNames, deletion.timeoutMs) = (["t"], HangDeadline.requestMilliseconds)
+            #expect(try await cluster.send(deletion, 5).responses[0].errorCode == 0)
+            try await cluster.create("t")
+            try await cluster.write(7..<9, to: "t")
+            try await cluster.evict("t")
+            #expect(try await cluster.read("t") == [7, 8])
+
+            let (view, head) = (try cluster.view(), try #require(try cluster.head(of: "t")))
+            var (next, skipping) = (head, head)
+            (next.version, next.end) = (head.version + 1, Offset(5))
+            (skipping.version, skipping.end) = (head.version + 2, Offset(5))
+            let cases: [(ArchiveHead, epoch: Int32, ErrorCode)] = [
+                (head, 0, .noError), (next, 1, .fencedLeaderEpoch),
+                (skipping, 0, .invalidUpdateVersion), (old, 0, .invalidUpdateVersion),
+            ]
+            let partition = try view.partition("t", 0)
+            var request = AlterArchivesRequest()
+            request.brokerId = 1
+            request.brokerEpoch = try #require(view.image.broker(BrokerID(1))).epoch.rawValue
+            request.changes = cases.map {
+                .init(.append, $0.0, of: partition, in: LeaderEpoch($0.1))
+            }
+            let controller = try cluster.node().calls.broker.controller
+            let response = try await withCheckedThrowingContinuation { continuation in
+                controller.ask(request) { continuation.resume(with: $0) }
+            }
+            #expect(response.errorCodes == cases.map(\.2.rawValue))
+            #expect(try cluster.head(of: "t") == head)
         }
     }
 

@@ -4,12 +4,22 @@ package import ApusPrimitives
 /// open transactions reach below its first segment. It is a checkpoint with one line.
 package struct ArchiveFile: Equatable, Sendable {
     package static let fileName = "apus-archive"
+    /// Of the files that an install writes beside the log.
+    static let installSuffix = ".install"
 
     package let archive: UUID128
     /// The archive's start when the file was written. The head may have a later one.
     package let start: Offset
     /// Where the last install restarted the log. No segment below it is missed.
     let installedAt: Offset
+
+    /// Where an install restarts the log, if `name` is that of the file which decides it.
+    static func installEnd(ofFile name: String) -> Offset? {
+        guard name.hasSuffix(installSuffix),
+            case .live(let end, .snapshot) = LogFileName(String(name.dropLast(installSuffix.count)))
+        else { return nil }
+        return end
+    }
 
     func encoded() -> Bytes { CheckpointText.encode(["\(archive) \(start) \(installedAt)"]) }
 

@@ -78,7 +78,7 @@ package struct PartitionLayout: Sendable {
         case PartitionMetadata.fileName: hasMetadata = true
         case "quorum-state": hasQuorumState = true
         case ArchiveFile.fileName: hasArchiveFile = true
-        case _ where StagedInstall.end(ofFile: name) != nil: stagedInstall = name
+        case _ where ArchiveFile.installEnd(ofFile: name) != nil: stagedInstall = name
         default: if name.hasSuffix(".checkpoint") { metadataSnapshots.append(name) }
         }
     }

@@ -46,7 +46,7 @@ struct PartitionFiles {
                 swaps.append(SwapFile(base: base, kind: kind, name: name))
             case .other:
                 if name == ArchiveFile.fileName { hasArchiveFile = true }
-                if let end = StagedInstall.end(ofFile: name) { installEnd = end }
+                if let end = ArchiveFile.installEnd(ofFile: name) { installEnd = end }
             }
         }
         wasRepaired = !(leftovers.isEmpty && cleaned.isEmpty && swaps.isEmpty)

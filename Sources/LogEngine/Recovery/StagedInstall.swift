@@ -5,19 +5,11 @@ internal import ApusPrimitives
 /// Both are written beside the log first. The producers' file, `<end>.snapshot.install`, comes last and decides.
 /// Completing takes no room for content, and an opening that finds that file completes it again.
 struct StagedInstall {
-    private static let suffix = ".install"
+    private static let suffix = ArchiveFile.installSuffix
     private static let epochsName = LeaderEpochCheckpoint.fileName + suffix
 
     let directory: String
     let end: Offset
-
-    /// Where the log restarts, if `name` is that of a deciding file.
-    static func end(ofFile name: String) -> Offset? {
-        guard name.hasSuffix(suffix),
-            case .live(let end, .snapshot) = LogFileName(String(name.dropLast(suffix.count)))
-        else { return nil }
-        return end
-    }
 
     private var snapshotPath: String { directory + "/" + LogFileName.name(end, .snapshot) }
 

@@ -75,6 +75,12 @@ struct ArchiveUpkeep: Sendable {
         guard standing == .meets else { return }
         if let now = retention, topic.deletes { try applyRetention(partition, head, now: now) }
         guard mayEvict, !topic.isCopyDisabled else { return }
+        // Readers get lost records from the archive once the log starts after them.
+        if let end = log.gaps.last?.upperBound, end <= head.end {
+            result.evictedBytes += try log.evict(
+                under: head, keepingBytes: 0, milliseconds: -1, below: end, now: world.clock.wall())
+            if try log.logStartOffset >= end { log.acceptGaps() }
+        }
         result.evictedBytes += try log.evict(
             under: head, keepingBytes: topic.localRetentionBytes,
             milliseconds: topic.localRetentionMilliseconds, now: world.clock.wall())

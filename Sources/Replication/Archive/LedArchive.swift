@@ -68,11 +68,14 @@ final class LedArchive {
     func poll(_ conditions: Conditions) {
         if phase == .unchecked { return check(conditions) }
         guard phase == .ready, let tier = partition.tier, tier.id == archive else { return }
-        guard let committed = partition.highWatermark(leadingIn: generation) else {
+        guard let offsets = partition.archivable(from: tier.head?.nextOffset, in: generation) else {
             phase = .unchecked
             return
         }
-        guard let head = tier.head else { return askForHead() }
+        guard let head = tier.head else {
+            let first = ArchiveTrim(start: offsets.lowerBound)
+            return bucket.trim(partition, of: archive, in: generation.leaderEpoch, first)
+        }
         if head.nextOffset > measured.offsets?.lowerBound ?? .zero { measured = (0, nil, nil) }
         if partition.configuration.isCopyDisabled {
             measured = (0, nil, nil)
@@ -81,7 +84,7 @@ final class LedArchive {
         guard let folder = conditions.folder else {
             if let since = backlog.since { measured.since = since }
             stopUploader()
-            return measure(head.nextOffset..<max(committed, head.nextOffset))
+            return measure(offsets)
         }
         guard let running = uploader(in: folder) else { return }
         // Only what is archived can make room on a disk.
@@ -90,7 +93,7 @@ final class LedArchive {
             && conditions.fullDirectories.contains(partition.currentLog.rootPath)
             && running.backlog.bytes >= conditions.settings.smallPieceBytes
         running.poll(
-            head, upTo: committed,
+            head, upTo: offsets.upperBound,
             intervalMilliseconds: isUrgent ? 0 : conditions.settings.intervalMilliseconds)
     }
 
@@ -103,11 +106,6 @@ final class LedArchive {
             phase = refusal == nil ? .ready : .unchecked
             if refusal == nil { poll(conditions) }
         }
-    }
-
-    private func askForHead() {
-        guard let start = try? partition.currentLog.earliestOffset else { return }
-        bucket.trim(partition, of: archive, in: generation.leaderEpoch, ArchiveTrim(start: start))
     }
 
     // MARK: Uploading

@@ -25,6 +25,7 @@ final class TieredPartitions {
     private var retention: Timestamp??
     private var isKeeping = false
     private var fullDirectories: Set<String> = []
+    private var brokerWithoutBucket: BrokerID?
     private var restoringEpochs: Set<TopicPartition> = []
 
     private var scope: Scope { bucket.scope }
@@ -50,7 +51,11 @@ final class TieredPartitions {
             }
         }
         tick = Alarm(in: bucket.scope)
-        check.changed = { [weak self] in self?.setTick(after: 0) }
+        check.changed = { [weak self] in
+            guard let self else { return }
+            due = Set(all.keys)
+            setTick(after: 0)
+        }
     }
 
     // MARK: Inputs
@@ -58,6 +63,7 @@ final class TieredPartitions {
     /// The metadata has changed, or the logs of these partitions have.
     func update(_ changed: [Partition], removed: [TopicPartition]) {
         check.use(view.now.image.archiveFolder)
+        warnOfBrokerWithoutBucket()
         for id in removed { remove(id) }
         for partition in changed { update(partition) }
         if let conditions {
@@ -100,6 +106,16 @@ final class TieredPartitions {
     private func remove(_ id: TopicPartition) {
         all.removeValue(forKey: id)
         led.removeValue(forKey: id)?.stop()
+    }
+
+    /// New topics would stay untiered without a word.
+    private func warnOfBrokerWithoutBucket() {
+        let level = FeatureLevel(name: SupportedFeatures.archives.name, level: 1)
+        let found = view.now.image.brokers.values.first { !$0.features.allows(level) }?.id
+        guard exchange(&brokerWithoutBucket, with: found) != found, let found else { return }
+        storage.world.log(
+            .warn,
+            "tiered storage: no topic is tiered until broker \(found) has remote.storage.url too")
     }
 
     // MARK: The tick

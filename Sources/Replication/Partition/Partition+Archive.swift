@@ -43,6 +43,18 @@ extension Partition {
         }
     }
 
+    /// The offsets that the leader may archive; nil unless it leads in the generation. They stop at records
+    /// that this replica has lost and another may have, because the archive would make that final.
+    func archivable(from next: Offset?, in generation: ReplicaGeneration) -> Range<Offset>? {
+        guard let committed = highWatermark(leadingIn: generation) else { return nil }
+        return withState { state in
+            guard let earliest = try? state.log.earliestOffset else { return nil }
+            let first = next ?? startBeforeLoss(earliest, &state)
+            let gap = gaps(&state).first { $0.upperBound > first }
+            return first..<max(first, min(committed, gap?.lowerBound ?? committed))
+        }
+    }
+
     /// Lets consumers skip what is in neither the archive nor the log. Returns false if they do already.
     func skipArchiveGap(in generation: ReplicaGeneration) -> Bool {
         perform { state, wakeups in

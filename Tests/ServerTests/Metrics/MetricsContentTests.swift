@@ -387,6 +387,9 @@ struct MetricsContentTests {
     @Test("docs/operating/monitoring.md lists what is shown, and nothing else")
     func documented() throws {
         let fixture = try broker()
+        try fixture.restart(with: [
+            "metrics.listener=127.0.0.1:0", "remote.storage.url=file://\(fixture.directory)/bucket",
+        ])
         let client = try fixture.connect()
         try client.createTopic("t")
         try client.commit("g", "t", [(0, 0)])
