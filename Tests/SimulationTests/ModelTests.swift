@@ -21,6 +21,15 @@ struct ModelTests {
         #expect(round.trace.count > StoreRound.operations)
     }
 
+    @Test(
+        "a store reads what it has evicted, and is restored as it was at one moment",
+        arguments: 1...2 as ClosedRange<UInt64>)
+    func archive(seed: UInt64) throws {
+        let round = StoreArchiveRound(seed: seed)
+        try round.run()
+        #expect(round.trace.count > StoreArchiveRound.operations)
+    }
+
     /// Open transactions and producers that a start forgot, or remembered too long, after
     /// retention and cleaning.
     @Test("seeds that found a difference find none", arguments: [555, 9735] as [UInt64])

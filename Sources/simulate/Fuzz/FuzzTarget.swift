@@ -20,5 +20,5 @@ struct FuzzTarget: Sendable {
     static let all: [FuzzTarget] =
         RecordTargets.all + MessageTargets.all + LogTargets.all + SecurityTargets.all
         + TextTargets.all + BucketTargets.all + RegistryTargets.all
-        + AvroTargets.all + SchemaLanguageTargets.all + BrokerTargets.all
+        + AvroTargets.all + SchemaLanguageTargets.all + ArchiveTargets.all + BrokerTargets.all
 }

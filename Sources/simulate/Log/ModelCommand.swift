@@ -3,8 +3,8 @@ internal import ApusSimulation
 internal import Dispatch
 internal import Synchronization
 
-/// Runs rounds of `ModelRound` and `StoreRound` on all cores, seed after seed, until the time is over
-/// or a log differs from its model.
+/// Runs rounds of `ModelRound`, `StoreRound` and `StoreArchiveRound` on all cores, seed after seed, until
+/// the time is over or a log differs from its model.
 struct ModelCommand {
     /// Of the first round.
     let seed: UInt64
@@ -32,7 +32,8 @@ struct ModelCommand {
         } while failures.isEmpty && clock.monotonic().milliseconds(since: start) < limit
         for failure in failures.prefix(1) { print(failure) }
         let spent = max(clock.monotonic().milliseconds(since: start), 1)
-        let operations = rounds * (ModelRound.operations + StoreRound.operations)
+        let operations =
+            rounds * (ModelRound.operations + StoreRound.operations + StoreArchiveRound.operations)
         let verdict = failures.isEmpty ? "no difference" : "\(failures.count) rounds differ"
         print(
             "\(rounds) rounds, \(operations) operations in \(spent) ms, "
@@ -48,11 +49,13 @@ struct ModelCommand {
         DispatchQueue.concurrentPerform(iterations: count) { index in
             let round = ModelRound(seed: first &+ UInt64(index))
             let store = StoreRound(seed: round.seed)
+            let archive = StoreArchiveRound(seed: round.seed)
             do throws(Violation) {
                 try round.run()
                 try store.run()
+                try archive.run()
             } catch {
-                let steps = store.trace.isEmpty ? round.trace : store.trace
+                let steps = [round.trace, store.trace, archive.trace].last { !$0.isEmpty } ?? []
                 let trace = steps.map { "  \($0)\n" }.joined()
                 found.withLock {
                     $0[index] = "simulate log --model --seed \(round.seed)\n\(trace)  \(error)"
