@@ -138,6 +138,30 @@ import Testing
         }
     }
 
+    @Test("unfinished bodies share a bounded memory, which a closed connection gives back")
+    func memory() async throws {
+        try await Site.with { site in
+            try await site.startGateway { ($0.registry, $0.maximumBodyBytes) = ([], 1024) }
+            try await site.create("t")
+            let (line, chunked) = (try await site.v3Line("t"), "Transfer-Encoding: chunked")
+            func probe() async throws -> Int {
+                let wire = try await site.open("POST /topics/t", [Site.v2("json"), chunked])
+                wire.send(chunk: String(repeating: " ", count: 100))
+                wire.send(chunk: "")
+                return try await wire.answer().status
+            }
+            var holders: [Wire] = []
+            try await site.repeating {
+                holders.append(try await site.open(line, [Site.json, chunked]))
+                holders.last?.send(chunk: "[" + String(repeating: " ", count: 1020))
+                return try await probe() == 503
+            }
+            #expect(holders.count >= 16)
+            holders.removeAll()
+            try await site.repeating { try await probe() == 400 }
+        }
+    }
+
     @Test("brokers and topics are described, and what is left out says so")
     func descriptions() async throws {
         try await Site.with { site in

@@ -141,10 +141,12 @@ final class Site {
 
     /// Asks again until the response has this text.
     func ask(_ line: String, until text: String) async throws {
+        try await repeating { try await ask(line).body.contains(text) }
+    }
+
+    func repeating(until holds: () async throws -> Bool) async throws {
         let clock = PosixClock()
         let end = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-        while try await !ask(line).body.contains(text) {
-            try #require(clock.monotonic() < end, "\(text)")
-        }
+        while try await !holds() { try #require(clock.monotonic() < end) }
     }
 }

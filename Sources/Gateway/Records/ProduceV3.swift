@@ -36,14 +36,19 @@ struct ProduceV3 {
 
     /// For a body that may never end. The next piece is read when the answers to the last have left.
     ///
-    /// - Parameter rights: throws if the caller's login no longer holds.
-    func flow(_ open: OpenRequest, rights: () async throws -> (any SubjectRights)?) async throws {
+    /// - Parameters:
+    ///   - bodies: pays for a record that has arrived in part.
+    ///   - rights: throws if the caller's login no longer holds.
+    func flow(
+        _ open: OpenRequest, bodies: Allowance, rights: () async throws -> (any SubjectRights)?
+    ) async throws {
         // A missing topic or right is still worth a status.
         _ = try await writer.partitionCount()
         var (this, reader) = (self, reader)
         let lastPiece = { (error: RegistryError) in Self.lines([.failure(error)]) }
         await open.flow(contentType: HTTPResponse.plainJSON, lastPiece: lastPiece) {
             var isAtEnd = false
+            var (memory, held) = (Allowance.Share(of: bodies), 0)
             while !isAtEnd {
                 let piece = try await open.read(withinMilliseconds: Self.silenceMilliseconds)
                 if let piece { reader.append(piece) } else { isAtEnd = true }
@@ -56,9 +61,14 @@ struct ProduceV3 {
                 } catch {
                     failure = error
                 }
-                if !given.isEmpty {
+                if given.isEmpty {
+                    let more = min(piece?.count ?? 0, writer.bodyLimit - held)
+                    held += more
+                    try memory.grow(by: more)
+                } else {
                     this.writer.rights = try await rights()
                     try await open.write(Self.lines(this.answers(to: given)))
+                    (memory, held) = (Allowance.Share(of: bodies), 0)
                 }
                 if let failure { throw failure }
             }

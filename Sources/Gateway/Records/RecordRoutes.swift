@@ -24,6 +24,7 @@ struct RecordRoutes: Sendable {
     /// No caller may write to it.
     let schemasTopic: String
     let bodyLimit: Int
+    let bodies: Allowance
     let admission: Admission
     let meters: ServingMeters
     let random: any RandomSource
@@ -64,7 +65,9 @@ struct RecordRoutes: Sendable {
             try await events.run { _ = try await admission.confirm(caller) }
         case .produce(let cluster, let topic):
             let produce = try await produceV3(cluster, topic, open.head, for: caller)
-            try await produce.flow(open) { try await admission.confirm(caller).rights }
+            try await produce.flow(open, bodies: bodies) {
+                try await admission.confirm(caller).rights
+            }
         }
     }
 

@@ -68,17 +68,20 @@ final class GatewayServer: Sendable {
     ) throws -> Serving {
         let admission = try Admission(settings, beside: kafka, world: world)
         let meters = ServingMeters()
+        let busy = RegistryError(50302, "The gateway has too many requests under way. Try again.")
+        let bodies = Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy)
         let recordRoutes = RecordRoutes(
             registry: registry, schemasTopic: settings.topic, bodyLimit: settings.maximumBodyBytes,
-            admission: admission, meters: meters, random: world.random)
-        let busy = RegistryError(50302, "Too many long requests are in memory. Try again.")
+            bodies: bodies, admission: admission, meters: meters, random: world.random)
         let full = RegistryError(
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(
             admission: admission, status: status, registry: registry, registryRoutes: routes,
             recordRoutes: recordRoutes, meters: meters, clock: world.clock,
             bodyLimit: settings.maximumBodyBytes,
-            bodies: Allowance(settings.maximumBodyBytes * bodyCount, exhausted: busy),
+            bodies: bodies,
+            // A place is given back a moment after its response, when the next request may have come.
+            requests: Allowance(settings.maximumConnections * 2 + 64, exhausted: busy),
             streams: Allowance(settings.maximumStreams, exhausted: full))
     }
 

@@ -15,6 +15,8 @@ struct Serving: Sendable {
     let bodyLimit: Int
     /// The memory of bodies that are too long to be collected before the login.
     let bodies: Allowance
+    /// Requests under way, including those whose connection has closed.
+    let requests: Allowance
     let streams: Allowance
     /// Requests that end by themselves, and those that may go on for ever.
     let requestTasks = TaskSet(on: nil)
@@ -42,10 +44,18 @@ struct GatewayService: HTTPService {
     ) {
         if let response = serving.status.response(to: request) { return completion(response) }
         let (origin, early) = screen(request)
-        let complete: Completion = { completion(finish($0, for: origin)) }
+        let place = Allowance.Share(of: serving.requests)
+        let complete: Completion = { response in
+            withExtendedLifetime(place) { completion(finish(response, for: origin)) }
+        }
         if let early { return complete(early) }
-        guard request.body.count <= serving.bodyLimit else {
-            return complete(response(for: HTTPRefusal.bodyTooLong(limit: serving.bodyLimit)))
+        do {
+            try place.grow(by: 1)
+            guard request.body.count <= serving.bodyLimit else {
+                throw HTTPRefusal.bodyTooLong(limit: serving.bodyLimit)
+            }
+        } catch {
+            return complete(response(for: error))
         }
         let arrival = arrival(of: request, on: connection)
         if part == .registry, let routes = serving.registryRoutes, !Self.isForConsole(request),
@@ -112,12 +122,14 @@ struct GatewayService: HTTPService {
 
     private func collect(_ open: OpenRequest, _ arrival: Arrival) {
         start(in: serving.requestTasks, open.respond) {
+            let place = Allowance.Share(of: serving.requests)
+            try place.grow(by: 1)
             let caller = try await serving.admission.admit(open.head, arrival)
             let memory = Allowance.Share(of: serving.bodies)
             let request = try await open.collect(
                 limit: serving.bodyLimit, memory: memory, clock: serving.clock)
             try await route(request, caller) { response in
-                withExtendedLifetime(memory) { open.respond(response) }
+                withExtendedLifetime((place, memory)) { open.respond(response) }
             }
         }
     }

@@ -1,10 +1,11 @@
+internal import ApusGateway
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives
 
 /// Targets that read JSON and HTTP requests. What a stream holds must not depend on how it is cut.
 enum TextTargets {
-    static let all: [FuzzTarget] = [documents, sequences, requests]
+    static let all: [FuzzTarget] = [documents, sequences, requests, callerTexts]
 
     private static let limits = JSONLimits(bytes: 1 << 16, depth: 20, values: 1000)
     private static let document =
@@ -101,5 +102,20 @@ enum TextTargets {
                 let length = request.bodyLength ?? request.body.count
                 try require(request.body.count == length, "a body has another length than stated")
             }
+        })
+
+    private static let callerExamples = [
+        "ASuUWSdI5kozoxyrYNHDTnoDAbBPEi0", "2024-05-01T12:30:00.1234+02:00", "Basic YWRhOmE6MQ==",
+        "Bearer \(SampleKeys.rsaToken)",
+    ].map { Bytes($0) }
+
+    private static let callerTexts = FuzzTarget(
+        name: "http/callers", about: "read cursors, times and Authorization fields",
+        examples: { callerExamples },
+        run: { bytes throws(FuzzTarget.Broken) in
+            let isAccepted = CallerTextCheck.accepts(String(decoding: bytes.array, as: UTF8.self))
+            try require(isAccepted != nil, "a cursor is not written as it was read")
+            try require(
+                isAccepted == true || !callerExamples.contains(bytes), "an example is refused")
         })
 }
