@@ -117,6 +117,10 @@ import Testing
         try await Site.with(broker: Self.broker, client: Self.client) { site in
             let user = UserCredential(user: "eve", mechanism: .sha256, iterations: 4096)
             try await site.admin.set(user, password: Secret("e"))
+            // Records can register schemas, so their address needs a decision about rights.
+            await #expect(throws: GatewayServer.Misconfigured.self) {
+                try await site.startGateway { $0.records[0].endpoint.host = "0.0.0.0" }
+            }
             let clock = MovableClock()
             // Without `authentication.method`, too, nobody gets the gateway's own login.
             try await site.startGateway(clock: clock) {

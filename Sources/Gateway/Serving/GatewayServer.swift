@@ -117,12 +117,18 @@ final class GatewayServer: Sendable {
             )
         }
         guard settings.authentication == nil else { return }
-        // A gateway that logs in itself always asks the callers of the records' routes to log in.
-        let open = settings.registry + (kafka.mechanism == nil ? settings.records : [])
+        // A gateway that logs in itself always asks the callers of the records' routes to log in. But
+        // those routes also read and register schemas, and nobody would check the rights for that.
+        let hasSchemas = !settings.registry.isEmpty || settings.recordsUseSchemas
+        let open =
+            settings.registry + (kafka.mechanism == nil || hasSchemas ? settings.records : [])
         for endpoint in open.map(\.endpoint)
         where endpoint.host != "localhost" && !NumericAddress.isLoopback(endpoint.host) {
+            let gap =
+                kafka.mechanism == nil || settings.registry.contains { $0.endpoint == endpoint }
+                ? "no login is needed there" : "every user could change every subject there"
             throw Misconfigured(
-                description: "other machines can reach \(endpoint), and no login is needed there: "
+                description: "other machines can reach \(endpoint), and \(gap): "
                     + "set authentication.method to BASIC, or to NONE to allow that")
         }
     }
