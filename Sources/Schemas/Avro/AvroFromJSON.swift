@@ -236,6 +236,7 @@ struct AvroFromJSON {
         case (.bytes, .number(let text)), (.fixed, .number(let text)):
             return AvroDecimal(text)?.bytes(as: type).map(AvroValue.bytes)
         case (.bytes, .string(let text)), (.fixed, .string(let text)):
+            if style == .bare, type.couldTakeForNumber(text) { return nil }
             if type.logical == .uuid, let id = SchemaGUID(text: text) {
                 return .bytes(Bytes(id.bytes))
             }
@@ -262,6 +263,7 @@ struct AvroFromJSON {
         case (.union, _): wanted = "one of \(labels(of: type))"
         case (_, .decimal(let precision, let scale)?):
             wanted = "a decimal of precision \(precision) and scale \(scale)"
+            if style == .bare, json.text != nil { wanted += ", without quotes" }
         case (.enumeration, _):
             let symbols = type.parts.symbols.prefix(20).joined(separator: ", ").abridged
             wanted = "a symbol of \(wanted) (\(symbols))"

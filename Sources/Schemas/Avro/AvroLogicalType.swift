@@ -131,6 +131,14 @@ package struct AvroDecimal: Sendable {
     }
 }
 
+extension AvroType {
+    /// Whether this is a decimal, and a string of its bytes reads like a number. The bytes of "19.99"
+    /// are quite another amount.
+    func couldTakeForNumber(_ text: String) -> Bool {
+        if case .decimal? = logical { DecimalNumber(text) != nil } else { false }
+    }
+}
+
 extension Int128 {
     /// Multiplied by a power of ten, and rounded down. nil if that overflows.
     func shifted(byPlaces places: Int) -> Int128? {

@@ -131,7 +131,10 @@ struct AvroToJSON: ~Copyable {
             if style == .bare, type.logical == .uuid, let id = SchemaGUID(bytes: bytes.array) {
                 return .string(id.description)
             }
-            return .string(String(String.UnicodeScalarView(bytes.array.map(Unicode.Scalar.init))))
+            let text = String(String.UnicodeScalarView(bytes.array.map(Unicode.Scalar.init)))
+            // A zero byte in front keeps the value, and lets it be read back.
+            let isPadded = style == .bare && type.kind == .bytes && type.couldTakeForNumber(text)
+            return .string(isPadded ? "\0" + text : text)
         case .null, .array, .map, .record, .union: return .null
         }
     }

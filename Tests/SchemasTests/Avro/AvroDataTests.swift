@@ -60,6 +60,9 @@ import Testing
         #expect(
             try Avro.decode([1, 2, 6, 2, 8, 0], Avro.parse("{'type':'array','items':'int'}"))
                 == "[3,4]")
+        // Too large for its precision, and its bytes are digits.
+        let (money, digits) = (try Avro.parse(Self.money), Array("1234".utf8))
+        #expect(try Avro.encode(Avro.decode(digits, money), money) == [0] + digits)
     }
 
     @Test("JSON that does not fit is refused with its place, and nothing is rounded or dropped")
@@ -76,6 +79,8 @@ import Testing
             ("'int'", "2147483648", "expected int"),
             ("'long'", "1.5", "expected long"), ("'long'", "1e400", "expected long"),
             ("'float'", "1e39", "expected float"), (Self.money, "1.005", "scale 2"),
+            (Self.money, "'19.99'", "without quotes"),
+            ("['null',\(Self.money)]", "'7'", "without quotes"),
             (Self.money, "10000", "precision 6"), ("'bytes'", "'€'", "U+00FF"),
             (Avro.symbols("AB"), "'C'", "(A, B)"), ("['null','int']", "true", "one of [null, int]"),
         ]
