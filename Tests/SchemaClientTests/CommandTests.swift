@@ -2,6 +2,7 @@ import ApusBrokerHarness
 import ApusClient
 import ApusNetworking
 import ApusPrimitives
+import ApusSchemaClient
 import Foundation
 import Testing
 
@@ -87,6 +88,25 @@ private final class Desk {
 @Suite("apus and a schema registry") struct CommandTests {
     private let first = record("Order", "id 'long'")
     private let second = record("Order", "id 'long'", "note ['null','string'],'default':null")
+
+    @Test("a reference lies in the context of its referrer, and an empty name is not the defaults")
+    func names() async throws {
+        let desk = try Desk()
+        let registry = try SchemaRegistry(await desk.addRegistry())
+        for (subject, symbols) in [("inner", "'NO','YES'"), (":.a:inner", "'YES','NO'")] {
+            let text = json("{'type':'enum','name':'I','symbols':[\(symbols)]}")
+            try await registry.register(text, subject: subject)
+        }
+        let middle = try desk.file("m.avsc", record("M", "f 'I'"))
+        let outer = try desk.file("o.avsc", record("O", "f 'M'"))
+        await desk.expect([("schema register :.a:m \(middle) --reference I=inner:1", "0 ")])
+        let decoded = await desk.run("schema decode \(outer) --reference M=:.a:m:1", input: "AA==")
+        #expect(decoded == "0 {'f':{'f':'YES'}}")
+
+        let refusal = await failure { try await registry.setMode("READONLY", of: "") }
+        #expect(refusal.contains("is empty"))
+        await desk.close()
+    }
 
     @Test("schemas are checked, registered, shown, compared, imported and deleted")
     func schemas() async throws {

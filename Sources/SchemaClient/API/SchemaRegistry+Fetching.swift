@@ -94,10 +94,16 @@ extension SchemaRegistry {
         // With more than the limit, parsing says so.
         while let target = wanted.popLast(), sources.count <= budget.limits.references {
             if sources[target] != nil { continue }
-            let found = try await version(
-                target.version, of: target.near(subject).subject, includingDeleted: true)
-            sources[target] = found.source
-            wanted += found.source.references.map(\.target)
+            let owner = target.near(subject).subject
+            var found = try await version(target.version, of: owner, includingDeleted: true).source
+            // The references of a schema in another context lie in that context.
+            if SubjectVersion.context(of: owner) != SubjectVersion.context(of: subject) {
+                for (place, reference) in found.references.enumerated() {
+                    found.references[place].subject = reference.target.near(owner).subject
+                }
+            }
+            sources[target] = found
+            wanted += found.references.map(\.target)
         }
         do {
             return try ParsedSchema.resolving(source, budget: &budget) {

@@ -55,6 +55,10 @@ package final class RegistryConnection: Sendable {
         _ method: String, _ path: [String], query: [(name: String, value: String)] = [],
         body: JSONValue? = nil
     ) async throws -> JSONValue {
+        // Registries ignore a final slash, so `/config/` would mean the defaults of all subjects.
+        if path.contains(where: \.isEmpty) {
+            throw SchemaRegistryError(.rejected, "the name of the subject is empty")
+        }
         let parameters = query.map { "\($0.name)=\(HTTPAddress.escaped($0.value))" }
         let target =
             path.map { "/" + HTTPAddress.escaped($0) }.joined()
