@@ -15,6 +15,7 @@ import struct
 import sys
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import machines
@@ -22,6 +23,7 @@ from cluster import Cluster
 from wire import (
     METADATA,
     PRODUCE,
+    Closed,
     Connection,
     array,
     batch,
@@ -119,8 +121,8 @@ def measure(cluster, partitions, fault, topic=TOPIC) -> tuple:
     while True:
         number = wait_for_leader(cluster, topic)
         node = cluster.nodes[number - 1]
-        with Connection(node.address) as connection:
-            # A node that has just been paused may not know yet who leads.
+        with suppress(Closed), Connection(node.address) as connection:
+            # A node that has just been paused may not know yet who leads, or may have fenced itself.
             if not write(connection, partitions, topic):
                 break
     others = [Connection(other.address) for other in cluster.nodes if other is not node]
