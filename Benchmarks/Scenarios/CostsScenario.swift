@@ -34,14 +34,14 @@ struct CostsScenario: Scenario {
         case lend = "a batch of one record, lent"
 
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
-        /// Without any, the operation is only reported.
         var thresholds: [Double] {
             switch self {
             // Requests that share an append are copied for it, and how many do varies.
             case .produce: [11_350, 1, 1400]
             case .guardedProduce: [13_500, 1, 1400]
             case .loneProduce: [16_200, 1, 130]
-            case .replicate: []
+            // The timers of three nodes count too, so the margin is a tenth.
+            case .replicate: [198_000, 88, 9500]
             case .fetch: [18_800, 11.5, 1530]
             case .commit: [75_000, 41, 4900]
             case .transaction: [358_000, 128, 16_500]
@@ -100,7 +100,7 @@ struct CostsScenario: Scenario {
             Figure(
                 what: operation.rawValue, unit: unit,
                 ours: (totals[index] - without[index]) / Double(times),
-                budget: operation.thresholds.dropFirst(index).first.map { .threshold($0) })
+                budget: .threshold(operation.thresholds[index]))
         }
     }
 
