@@ -20,6 +20,8 @@ struct Comparison {
     /// One system's rounds.
     private struct Side {
         let name: String
+        /// Measured once.
+        let start: [Measurement]
         var workloads: Workloads
         var rounds: [[Measurement]] = []
         /// Of the figures that show warming, each turned so that less is better.
@@ -38,14 +40,14 @@ struct Comparison {
     /// Returns the report, as Markdown.
     func run(command: String) throws(BenchmarkFailed) -> String {
         func settings(of _: Int) -> [String] { Workloads.settings }
+        var began = monotonicSeconds()
         return try bench.withKafka(installedIn: kafka, Workloads.settings) {
             (theirs) throws(BenchmarkFailed) in
-            try bench.withThreeNodes(settings: settings) {
+            let first = try side("Kafka", on: theirs, startedAt: began)
+            began = monotonicSeconds()
+            return try bench.withThreeNodes(settings: settings) {
                 (ours) throws(BenchmarkFailed) in
-                var sides = [
-                    Side(name: "Kafka", workloads: try Workloads(on: theirs, bench)),
-                    Side(name: "Apus", workloads: try Workloads(on: ours, bench)),
-                ]
+                var sides = [first, try side("Apus", on: ours, startedAt: began)]
                 let warming = try warm(&sides)
                 for round in 0..<bench.rounds {
                     progress("round \(round + 1) of \(bench.rounds)")
@@ -57,6 +59,19 @@ struct Comparison {
                 return report(sides, warming, command: command)
             }
         }
+    }
+
+    private func side(_ name: String, on cluster: ThreeNodes, startedAt began: Double)
+        throws(BenchmarkFailed) -> Side
+    {
+        try cluster.waitForBrokers()
+        let start = [
+            Measurement(
+                "Until three new nodes serve, with formatting", monotonicSeconds() - began, "s",
+                .other),
+            Measurement("Memory of three new nodes", cluster.residentBytes / 1e6, "MB", .other),
+        ]
+        return Side(name: name, start: start, workloads: try Workloads(on: cluster, bench))
     }
 
     /// Returns a sentence on how it went.
@@ -79,20 +94,26 @@ struct Comparison {
     private func progress(_ text: String) { LimitServer.say(text) }
 
     private func report(_ sides: [Side], _ warming: String, command: String) -> String {
-        var text = """
+        let text = """
             # Beside Apache Kafka
 
             Measured with `\(command)` on \(Results.machine()). Do not edit.
             \(warming)
-            Each figure is the median of \(bench.rounds) further rounds, with the lowest and the highest.
+            A figure with a range is the median of \(bench.rounds) further rounds, with the lowest and the highest. The start is measured once.
             [Performance](../docs/reference/performance.md) explains the method.
 
             | What | Unit | Kafka | Apus | Apus / Kafka |
             |---|---|---:|---:|---:|
 
             """
-        for (index, figure) in sides[0].rounds[0].enumerated() {
-            let samples = sides.map { $0.rounds.map { $0[index].value }.sorted() }
+        return text + rows(sides.map { [$0.start] }) + rows(sides.map(\.rounds))
+    }
+
+    /// - Parameter rounds: those of each side.
+    private func rows(_ rounds: [[[Measurement]]]) -> String {
+        var text = ""
+        for (index, figure) in rounds[0][0].enumerated() {
+            let samples = rounds.map { $0.map { $0[index].value }.sorted() }
             let medians = samples.map { $0[$0.count / 2] }
             let cells = zip(medians, samples).map { median, all in
                 short(median) + (all.count > 1 ? " (\(Results.spread(all)))" : "")

@@ -2,9 +2,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 extension Workbench {
-    private static let startSeconds = 300.0
-
-    /// As `withThreeNodes`, with nodes of Apache Kafka. Its scripts choose the JVM's options as they usually do,
+    /// As `withThreeNodes`, with nodes of Apache Kafka that may not serve yet. Its scripts choose the JVM's options as they usually do,
     /// so `KAFKA_HEAP_OPTS` and the like apply. Nothing is written into the installation.
     func withKafka<Result>(
         installedIn folder: String, _ settings: [String],
@@ -41,9 +39,7 @@ extension Workbench {
             let nodes = try files.enumerated().map { (id, file) throws(BenchmarkFailed) in
                 Served(try script("kafka-server-start.sh", [file], for: id), port: ports[id])
             }
-            let cluster = ThreeNodes(nodes: nodes)
-            try cluster.waitForBrokers(seconds: Self.startSeconds)
-            return try body(cluster)
+            return try body(ThreeNodes(nodes: nodes))
         }
     }
 
@@ -53,9 +49,11 @@ extension Workbench {
 }
 
 extension ThreeNodes {
+    var residentBytes: Double { nodes.reduce(0) { $0 + $1.process.residentBytes } }
+
     /// Returns when every node serves, and knows all three.
-    func waitForBrokers(seconds: Double) throws(BenchmarkFailed) {
-        let deadline = monotonicSeconds() + seconds
+    func waitForBrokers() throws(BenchmarkFailed) {
+        let deadline = monotonicSeconds() + 300
         for node in nodes {
             while (try? KafkaClient(socket: node.connect()).call(MetadataRequest(), version: 9))?
                 .brokers.count != nodes.count
@@ -64,7 +62,7 @@ extension ThreeNodes {
                     let log = readStatusFile(node.process.errors) ?? ""
                     throw BenchmarkFailed("a node does not serve: \(log)")
                 }
-                pause(milliseconds: 200)
+                pause(milliseconds: 10)
             }
         }
     }

@@ -37,7 +37,6 @@ struct Workloads {
 
     init(on cluster: ThreeNodes, _ bench: Workbench) throws(BenchmarkFailed) {
         (self.cluster, self.bench) = (cluster, bench)
-        try cluster.waitForBrokers(seconds: 60)
         leader = cluster.nodes[try cluster.createTopic("single", partitions: 1)[0]]
         transactions = try cluster.transactionProducer(
             partitions: Self.transactionPartitions, .firstGeneration)
@@ -58,8 +57,8 @@ struct Workloads {
             }
         }
         figures += try transact() + bulk()
-        let memory = cluster.nodes.reduce(0) { $0 + $1.process.residentBytes }
-        return figures + [Measurement("Memory of all three nodes", memory / 1e6, "MB", .other)]
+        let memory = cluster.residentBytes / 1e6
+        return figures + [Measurement("Memory of all three nodes", memory, "MB", .other)]
     }
 
     /// The elapsed time, and the processor time of all nodes.
