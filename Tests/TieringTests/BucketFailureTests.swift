@@ -50,17 +50,21 @@ import Testing
         }
     }
 
-    @Test("a bucket that is emptied while the broker runs gets no commit")
+    @Test("a directory that is unmounted while the broker runs gets no piece and no commit")
     func emptied() async throws {
         try await TieredCluster.run { cluster in
             try await cluster.create("t")
             try await cluster.write(0..<3, to: "t")
             try await cluster.evict("t")
-            try PosixFileSystem().rename(cluster.bucket, to: cluster.bucket + ".old")
+            let folder = try #require(try cluster.view().image.archiveFolder).name
+            let files = PosixFileSystem()
+            try files.rename(cluster.bucket, to: cluster.bucket + ".old")
             try await cluster.write(3..<30, to: "t")
             try await cluster.eventually("the problem is known") {
-                try cluster.backlog().problem != nil
+                try cluster.backlog().problem?.contains("nothing is uploaded or evicted") == true
             }
+            // Mounting it again would hide these before their commit.
+            #expect(try files.attributes("\(cluster.bucket)/\(folder)/logs") == nil)
             #expect(try cluster.head(of: "t")?.end == Offset(3))
             #expect(try await cluster.read("t", from: 3) == Array(3..<30))
         }
@@ -84,6 +88,15 @@ import Testing
             try await cluster.eventually("the records come") {
                 try await !cluster.fetch([("t", 0, 0)], wait: 0)[0].bytes.isEmpty
             }
+        }
+    }
+
+    @Test("a directory inside a log directory is refused, however it is spelled")
+    func insideLogDirectory() async throws {
+        try await TieredCluster.run { cluster in
+            cluster.settings["remote.storage.url"] = "file://\(cluster.bucket)/.././1a/bucket"
+            let error = await #expect(throws: (any Error).self) { try await cluster.restart() }
+            #expect(error.map { "\($0)" }?.contains("is in the log directory") == true)
         }
     }
 

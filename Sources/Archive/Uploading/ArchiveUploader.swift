@@ -207,8 +207,29 @@ package final class ArchiveUploader: Sendable {
                     return finish(result.map { _ in .cut(nil, bytesLeft: 0) })
                 }
                 let event = UploadMachine.Event.cut(cut.draft, bytesLeft: cut.bytesLeft)
-                uploads.put(cut.key, cut.data) { finish($0.map { event }) }
+                put(cut.key, cut.data) { finish($0.map { event }) }
             }
+        }
+    }
+
+    /// A directory takes writes while its file system is not mounted, and the next mount hides them. So there an
+    /// object counts only if the folder's identity is seen before and after it is written.
+    private func put(_ key: String, _ data: ObjectData, then: @escaping ArchiveCompletion<Void>) {
+        guard reader.store is DirectoryObjectStore else {
+            return uploads.put(key, data, then: then)
+        }
+        findIdentity { [self] before in
+            guard case .success = before else { return then(before) }
+            uploads.put(key, data) { [self] written in
+                guard case .success = written else { return then(written) }
+                findIdentity(then: then)
+            }
+        }
+    }
+
+    private func findIdentity(then: @escaping ArchiveCompletion<Void>) {
+        reader.store.get(keys.identity, range: 0..<1) { result in
+            then(result.map { _ in }.mapError { .store($0) })
         }
     }
 
@@ -221,7 +242,7 @@ package final class ArchiveUploader: Sendable {
             guard let object = objects.withLock({ $0.popFirst() }) else {
                 return step(.published(publication.draft))
             }
-            uploads.put(object.key, ObjectData(bytes: object.bytes)) { [self] in
+            put(object.key, ObjectData(bytes: object.bytes)) { [self] in
                 ifSuccessful($0) { again() }
             }
         }

@@ -31,6 +31,7 @@ final class LedArchive {
     let archive: UUID128
     private let bucket: Bucket
     private let appends: HeadChanges
+    private let bucketCheck: BucketCheck
     private let scope: Scope
     private var phase = Phase.unchecked
     private var uploader: (running: ArchiveUploader, folder: String, scope: Scope)?
@@ -40,13 +41,14 @@ final class LedArchive {
 
     init(
         _ partition: Partition, in generation: ReplicaGeneration, archive: UUID128, bucket: Bucket,
-        appends: HeadChanges
+        appends: HeadChanges, check: BucketCheck
     ) {
         self.partition = partition
         self.generation = generation
         self.archive = archive
         self.bucket = bucket
         self.appends = appends
+        bucketCheck = check
         scope = bucket.scope.makeChild()
     }
 
@@ -140,6 +142,8 @@ final class LedArchive {
         case .failure(let error):
             if case .damagedLog(let place) = error { bucket.suspect(partition, at: place.offset) }
             bucket.report("cannot upload \(partition.id): \(error)")
+            // If the whole folder is gone, eviction has to stop.
+            if error.isLoss, bucketCheck.finding == .right { bucketCheck.run() }
         case .gap(let offsets):
             guard partition.skipArchiveGap(in: generation) else { return }
             bucket.world.log(

@@ -99,7 +99,8 @@ final class TieredPartitions {
         guard let generation else { return }
         led.insert(
             LedArchive(
-                partition, in: generation, archive: tier.id, bucket: bucket, appends: appends),
+                partition, in: generation, archive: tier.id, bucket: bucket, appends: appends,
+                check: check),
             forKey: id)
     }
 

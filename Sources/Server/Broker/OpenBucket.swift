@@ -58,9 +58,18 @@ struct OpenBucket: Sendable {
 
     /// A log directory may hold nothing but partitions, and the archive is to outlive it.
     private static func check(_ path: String, _ node: BrokerConfiguration) throws(StartError) {
-        guard let inside = node.logDirectories.first(where: { (path + "/").hasPrefix($0 + "/") })
+        let own = names(in: path)
+        guard let inside = node.logDirectories.first(where: { own.starts(with: names(in: $0)) })
         else { return }
         throw .meta("remote.storage.url cannot be used: it is in the log directory \(inside)")
+    }
+
+    /// From the root on. Symbolic links are not followed.
+    private static func names(in path: String) -> [Substring] {
+        let start = path.hasPrefix("/") ? "" : PosixProcess.workingDirectory() ?? ""
+        return (start + "/" + path).split(separator: "/").reduce(into: []) { names, name in
+            if name == ".." { _ = names.popLast() } else if name != "." { names.append(name) }
+        }
     }
 
     private static func options(

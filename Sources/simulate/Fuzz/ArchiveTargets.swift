@@ -148,8 +148,10 @@ enum ArchiveTargets {
         guard let clean = LogTemplate.shared?.clean else { return nil }
         let disk = SimulatedDisk(clean)
         let first = ArchiveHead(archive: .clusterMetadata, start: Offset(3))
-        let head = try upload(first, upTo: Offset(78), SimulatedWorld(disk: disk).world)
-        return Template(disk.state, head: head) { $0.hasPrefix(bucket) }
+        let world = SimulatedWorld(disk: disk).world
+        keys.writeIdentity(.clusterMetadata, to: reader(world).store) { _ in }
+        let head = try upload(first, upTo: Offset(78), world)
+        return Template(disk.state, head: head) { $0.hasPrefix(bucket + "/" + keys.logs) }
     }
 
     private static func use(_ world: World, _ head: ArchiveHead) throws {
