@@ -17,24 +17,26 @@ package final class ArchiveKeeper: Sendable {
     private static let longestGrace: Int64 = 60_000
 
     private let context: KeeperContext
-    private let settings: ArchiveConfiguration
+    private let currentSettings: @Sendable () -> ArchiveConfiguration
     private let scope: Scope
     private let parts: LoopBound<Parts>
     private let problem = Guarded<String?>(nil)
 
+    /// - Parameter currentSettings: some of them change while the broker runs.
     package init(
-        _ settings: ArchiveConfiguration, cluster: any KeptCluster, store: any ObjectStore,
+        _ currentSettings: @escaping @Sendable () -> ArchiveConfiguration, cluster: any KeptCluster,
+        store: any ObjectStore,
         reader: ArchiveReader, loop: any EventLoop, world: World
     ) {
         context = KeeperContext(cluster: cluster, store: store, reader: reader, world: world)
-        self.settings = settings
+        self.currentSettings = currentSettings
         scope = Scope(on: loop)
         parts = LoopBound(Parts(), on: loop)
     }
 
     package func start() {
         scope.execute { [self] in
-            KeeperDriver(context, settings, in: scope) { [self] found in
+            KeeperDriver(context, currentSettings, in: scope) { [self] found in
                 problem.withLock { $0 = found }
             }
             .tick()
@@ -82,6 +84,7 @@ package final class ArchiveKeeper: Sendable {
         if let reason = backlog.problem ?? problem.withLock({ $0 }) {
             found.append(BrokerTrouble(.archiveFails, reason, waited / 1000))
         }
+        let settings = currentSettings()
         let interval = settings.intervalMilliseconds
         if waited > interval
             + min(max(interval, 2 * settings.appendIntervalMilliseconds), Self.longestGrace)

@@ -21,6 +21,7 @@ struct KeeperContext: Sendable {
 /// Carries out the effects of a `KeeperMachine`. On the scope's loop.
 final class KeeperDriver {
     private let context: KeeperContext
+    private let currentSettings: () -> ArchiveConfiguration
     private let scope: Scope
     private let tickMilliseconds: Int64
     /// Gets the machine's problem after each step.
@@ -33,12 +34,15 @@ final class KeeperDriver {
     private var draft: Catalog?
 
     init(
-        _ context: KeeperContext, _ settings: ArchiveConfiguration, in scope: Scope,
+        _ context: KeeperContext, _ currentSettings: @escaping () -> ArchiveConfiguration,
+        in scope: Scope,
         report: @escaping (String?) -> Void
     ) {
         self.context = context
+        self.currentSettings = currentSettings
         self.scope = scope
         self.report = report
+        let settings = currentSettings()
         let timing = KeeperMachine.Timing(
             catalog: settings.catalogIntervalMilliseconds,
             sweep: settings.sweepIntervalMilliseconds,
@@ -57,6 +61,7 @@ final class KeeperDriver {
         let image = context.cluster.image
         let keeper = image.brokers.values.first { !$0.isFenced }?.id
         let folder = keeper == context.cluster.node ? image.archiveFolder : nil
+        machine.setDeleteDelay(milliseconds: currentSettings().deleteDelayMilliseconds)
         for effect in machine.step(event, folder, at: scope.loop.now) {
             if case .cancel = effect {
                 exchange(&term, with: scope.makeChild()).end()

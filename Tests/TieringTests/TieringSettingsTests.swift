@@ -113,6 +113,24 @@ import Testing
         }
     }
 
+    @Test("the keeper goes by a delete delay that is set while it runs")
+    func deleteDelay() async throws {
+        let settings = [
+            "internal.remote.storage.catalog.interval.ms": "20",
+            "internal.remote.storage.sweep.interval.ms": "20",
+        ]
+        try await TieredCluster.run(settings) { cluster in
+            try await cluster.create("t")
+            try await cluster.set(["remote.storage.delete.delay.ms": "0"], of: "", .broker)
+            let off = ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
+            #expect(try await cluster.set(off, of: "t") == nil)
+            try await cluster.eventually("the archive is swept") {
+                let image = try cluster.view().image
+                return image.topic(named: "t")?.archive == nil && image.droppedArchives.isEmpty
+            }
+        }
+    }
+
     @Test("a disk above its limit evicts, whatever the local retention")
     func fullDisk() async throws {
         let settings = [

@@ -66,7 +66,7 @@ package struct KeeperMachine: Sendable {
     package struct Timing: Sendable {
         let catalog: Int64
         let sweep: Int64
-        let deleteDelay: Int64
+        var deleteDelay: Int64
 
         /// All in milliseconds.
         package init(catalog: Int64, sweep: Int64, deleteDelay: Int64) {
@@ -84,7 +84,7 @@ package struct KeeperMachine: Sendable {
         case altering
     }
 
-    private let timing: Timing
+    private var timing: Timing
     private let random: any RandomSource
     private var folder: ArchiveFolder?
     private var phase = Phase.resting(until: MonotonicTime(nanoseconds: 0))
@@ -102,6 +102,9 @@ package struct KeeperMachine: Sendable {
 
     /// Why the last round or the last sweep has failed.
     package var problem: String? { roundProblem ?? sweepProblem }
+
+    /// Counts from the next sweep on.
+    mutating func setDeleteDelay(milliseconds: Int64) { timing.deleteDelay = milliseconds }
 
     /// - Parameter current: the cluster's folder; nil if it has none, or if another broker is the keeper.
     package mutating func step(

@@ -63,7 +63,8 @@ struct BrokerKeeper: ArchiveAdministration {
         let cluster = Cluster(
             view: view, archives: archives, controller: controller, clock: clock, tasks: tasks)
         keeper = ArchiveKeeper(
-            settings, cluster: cluster, store: archives.store, reader: archives.reader,
+            { view.now.settings.archive ?? settings }, cluster: cluster, store: archives.store,
+            reader: archives.reader,
             loop: network.loops[0], world: world)
         keeper.start()
     }
