@@ -66,6 +66,17 @@ struct StoreArchiveTests {
         #expect(try restoredOffsets() == Array(0..<60))
     }
 
+    @Test("a catalog that is written while the volume is not mounted does not count")
+    func unmounted() throws {
+        let store = try scene.open("/store", scene.settings(localBytes: 0))
+        let log = try fill(store).core.log
+        scene.objects.fail { [files = scene.world.files] call in
+            if call.hasPrefix("PUT store/catalogs") { try? files.rename("/bucket", to: "/volume") }
+            return false
+        }
+        #expect(try failure(store.archiveNow).contains("gone away") && log.logStartOffset == .zero)
+    }
+
     @Test("close ends a wait for a store that hangs, and warns")
     func hanging() throws {
         var settings = scene.settings()

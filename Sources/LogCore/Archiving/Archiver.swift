@@ -186,6 +186,10 @@ final class Archiver: Sendable {
         try connection.request {
             $0.put(key, ObjectData(bytes: catalog.sealed(key: key)), then: $1)
         }
+        // A directory takes writes while its volume is not mounted, and the next mount hides them.
+        guard try connection.identity() == ledger.identity else {
+            throw connection.refusal("\(connection.location) has gone away during an upload")
+        }
         let base = ArchiveLedger.Base(name: name, since: world.clock.wall())
         archive.update { ($0.settled, $0.base) = (name.number - 1, $0.base ?? base) }
         return name
