@@ -64,9 +64,6 @@ extension LogContents {
             // Without records, nothing is lost by an install, which also brings the producers.
             return startOffset == head.end && startOffset < endOffset ? .lacksEpochs : .differs
         }
-        #if APUS_SABOTAGE
-        if isSabotaged("meetsWithoutEpoch") { return .meets }
-        #endif
         guard epoch == head.lastEpoch else { return .differs }
         // A log that has evicted nothing may have no epoch for a gap that compaction left at its start.
         let reachesBack = startOffset == earliestOffset || epochs.epoch(of: earliestOffset) != .none

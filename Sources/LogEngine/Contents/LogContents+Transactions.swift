@@ -9,9 +9,6 @@ extension LogContents {
             ? producers.transactions.firstOpenOffset : producers.transactions.firstUnstableOffset
         guard let unstable = first else { return mark }
         // A transaction does not hold readers back below the log start offset.
-        #if APUS_SABOTAGE
-        if isSabotaged("stableAtLocalStart") { return min(mark, max(unstable, startOffset)) }
-        #endif
         return min(mark, max(unstable, earliestOffset))
     }
 

@@ -108,11 +108,9 @@ extension Log {
         try restructure { () throws(LogError) -> Offset? in
             try withContents { (contents, _) throws(LogError) -> Offset? in
                 guard contents.mayEvict(under: head) else { return nil }
-                var end = min(head.nextOffset, bound, contents.highWatermark ?? contents.endOffset)
-                #if APUS_SABOTAGE
-                if isSabotaged("evictsUnarchived") { end = contents.highWatermark ?? end }
-                #endif
-                end = min(end, contents.endOffset)
+                let end = min(
+                    head.nextOffset, bound, contents.highWatermark ?? contents.endOffset,
+                    contents.endOffset)
                 var count = try contents.countDeletable(
                     now: now, byAge: true, highWatermark: end, local)
                 if count == contents.segments.count, try !contents.rollForDeletion(now: now, local)

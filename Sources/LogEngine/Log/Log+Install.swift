@@ -62,9 +62,6 @@ extension Log {
                     contents.epochs.truncate(toStart: contents.earliestOffset)
                     contents.producers.restore(producers, now: now)
                     contents.highWatermark = head.end
-                    #if APUS_SABOTAGE
-                    if isSabotaged("installWithoutProducers") { contents.producers.removeAll() }
-                    #endif
                     return old
                 }
                 try complete(staged, replacing: old, archive.epochs)

@@ -71,9 +71,6 @@ extension Partition {
     func archivedEnd(_ state: inout State) throws(LogError) -> Offset {
         guard let head = state.tier?.head else { return .zero }
         if try state.log.standing(toward: head) != .differs { return head.nextOffset }
-        #if APUS_SABOTAGE
-        if isSabotaged("leadsWithoutInstall") { return .zero }
-        #endif
         throw .awaitsArchive(id)
     }
 

@@ -49,9 +49,6 @@ extension ControllerMachine {
         guard let archive = topic.archive, archive.id == change.archiveId else {
             throw Refusal(.invalidUpdateVersion, "The archive has been dropped.")
         }
-        #if APUS_SABOTAGE
-        if isSabotaged("deposedLeaderAppends") { return archive }
-        #endif
         guard partition.leader == sender, partition.leaderEpoch.rawValue == change.leaderEpoch
         else { throw Refusal(.fencedLeaderEpoch, "The sender does not lead in this epoch.") }
         return archive
