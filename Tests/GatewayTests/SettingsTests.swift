@@ -74,6 +74,7 @@ struct SettingsTests {
             (["--overide"], "", "no option is called --overide; did you mean --override?"),
             (["--override"], "", "--override needs key=value"),
             (["a.password=hunter2"], "", "a.password: write --override before a setting"),
+            (["a.password=hunter2/"], "", "a.password: write --override before a setting"),
             (
                 ["--override", "listener=x"], "",
                 "listener is not a setting of the gateway; did you mean listeners?"

@@ -31,7 +31,7 @@ enum GatewayCommandLine {
                     name, among: ["--override", "--container", "--help", "--version"])
                 problems.append(
                     "no option is called \(name)" + (meant.map { "; did you mean \($0)?" } ?? ""))
-            case _ where argument.contains("=") && !argument.contains("/"):
+            case _ where argument.first(where: { $0 == "=" || $0 == "/" }) == "=":
                 problems.append(
                     "\(argument.prefix { $0 != "=" }): write --override before a setting")
             default: paths.append(argument)
