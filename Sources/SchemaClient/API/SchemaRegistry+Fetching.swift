@@ -95,13 +95,8 @@ extension SchemaRegistry {
         while let target = wanted.popLast(), sources.count <= budget.limits.references {
             if sources[target] != nil { continue }
             let owner = target.near(subject).subject
-            var found = try await version(target.version, of: owner, includingDeleted: true).source
-            // The references of a schema in another context lie in that context.
-            if SubjectVersion.context(of: owner) != SubjectVersion.context(of: subject) {
-                for (place, reference) in found.references.enumerated() {
-                    found.references[place].subject = reference.target.near(owner).subject
-                }
-            }
+            let found = try await version(target.version, of: owner, includingDeleted: true)
+                .imported(by: subject)
             sources[target] = found
             wanted += found.references.map(\.target)
         }
@@ -112,5 +107,17 @@ extension SchemaRegistry {
         } catch {
             throw SchemaRegistryError(.invalidSchema, "the schema is invalid: \(error)")
         }
+    }
+}
+
+extension SchemaVersion {
+    /// The references of a schema in another context than the root's lie in its own, so they then name it.
+    package func imported(by root: String) -> SchemaSource {
+        if SubjectVersion.context(of: subject) == SubjectVersion.context(of: root) { return source }
+        var result = source
+        for (place, reference) in source.references.enumerated() {
+            result.references[place].subject = reference.target.near(subject).subject
+        }
+        return result
     }
 }

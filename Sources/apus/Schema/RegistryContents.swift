@@ -112,7 +112,9 @@ struct RegistryContents {
     private func parsed(_ schema: SchemaVersion) -> ParsedSchema? {
         var budget = SchemaBudget()
         return try? ParsedSchema.resolving(schema.source, budget: &budget) { target in
-            self[target.near(schema.subject)].map { .source($0.schema.source) }
+            self[target.near(schema.subject)].map {
+                .source($0.schema.imported(by: schema.subject))
+            }
         }
     }
 }
