@@ -2,7 +2,9 @@ import Foundation
 
 /// The rules for Markdown pages. Each returns one message per violation.
 enum PageChecks {
-    private static let generated = ["docs/config.md", "Benchmarks/RESULTS.md"]
+    private static let generated = [
+        "docs/config.md", "Benchmarks/RESULTS.md", "Benchmarks/KAFKA.md",
+    ]
     private static let months: Set<Substring> = [
         "January", "February", "March", "April", "May", "June", "July", "August", "September",
         "October", "November", "December",
