@@ -133,7 +133,8 @@ extension Partition {
     /// whatever was evicted during that search is then in the archive.
     package func mustSearchArchive(at time: Int64) -> Bool {
         guard time >= 0 || time == -3, let head = tier?.head, !head.isEmpty else { return false }
-        return isArchived(head.start)
+        // A log that has been closed since its search no longer tells where it started.
+        return (try? currentLog.logStartOffset).map { head.start < $0 } ?? true
     }
 
     /// Completes a lookup by time, or of the largest timestamp (-3). `done` is called once, from any thread.

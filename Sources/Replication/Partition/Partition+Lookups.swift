@@ -41,6 +41,9 @@ extension Partition {
     }
 
     /// A record that a search has found; nil if a consumer may not read it yet.
+    ///
+    /// - Parameter generation: nil for a search of the archive, which may outlast the leadership. A replica that
+    ///   has stopped leading may know no high watermark, and a consumer that gets no offset seeks to the end.
     func listed(
         _ record: TimestampedOffset, _ isolation: Isolation, in generation: ReplicaGeneration? = nil
     ) throws(Refusal) -> ListedOffset? {
@@ -48,10 +51,13 @@ extension Partition {
             guard generation == nil || state.machine.generation == generation else {
                 throw notLeading(state.machine.phase)
             }
-            do throws(LogError) {
-                guard record.offset < (try readableEnd(isolation, &state)) else { return nil }
-            } catch {
+            let end: Offset
+            do throws(LogError) { end = try readableEnd(isolation, &state) } catch {
                 throw Refusal(error)
+            }
+            guard record.offset < end else {
+                if generation != nil || state.machine.isLeading { return nil }
+                throw notLeading(state.machine.phase)
             }
             return ListedOffset(
                 offset: record.offset, timestamp: record.timestamp, leaderEpoch: record.leaderEpoch)
