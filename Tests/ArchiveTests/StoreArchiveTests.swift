@@ -86,6 +86,20 @@ struct StoreArchiveTests {
         scene.objects.hold()
         try store.close()
         #expect(scene.messages.withLock { $0.last }?.contains("closeTimeout") == true)
+        #expect(store.archiveStatus == nil)
+    }
+
+    @Test("a program that runs only briefly leaves no growing garbage")
+    func brief() throws {
+        var counts: [Int] = []
+        for _ in 0..<12 {
+            let store = try scene.open("/store", scene.settings(sizes: ArchiveSizes()))
+            try store.openTopic("t").append("one more")
+            try store.close()
+            scene.clock.advance(3_600_000)
+            counts.append(try scene.objects.keys().count)
+        }
+        #expect(try counts[11] == counts[3] && restoredOffsets().count == 12)
     }
 
     @Test("whatever would miss evicted records refuses")

@@ -118,7 +118,7 @@ private final class Desk {
         let bad = try desk.file("3.avsc", record("Order", "id 'long'", "size 'int'"))
         let user = try desk.file("user.avsc", json("{'type':'array','items':'Order'}"))
         await desk.expect([
-            ("schema check o/v \(old)", "0 compatible warning: the subject o/v does not exist"),
+            ("schema check o/v \(old)", "0 compatible"),
             ("schema register o/v \(old)", "0 registered as version 1 of o/v, id 1"),
             (
                 "schema register o/v \(old) --json",
