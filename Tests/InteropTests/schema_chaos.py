@@ -89,7 +89,9 @@ class Registrations:
         _, versions = call(gateway.address, "GET", "/schemas?deleted=true")
         schemas = {version["id"]: version["schema"] for version in versions}
         stored = [(version["subject"], version["id"], version["schema"]) for version in versions]
-        if len({(subject, schema) for subject, _, schema in stored}) < len(stored):
+        # After a soft deletion by one writer, the other rightly gets a new version.
+        kept = [(subject, schema) for subject, _, schema in stored if subject.startswith("kept-")]
+        if len(set(kept)) < len(kept):
             self.faults.append("a subject has one schema in two versions")
         known = set(stored)
         for one in self.acknowledged:
