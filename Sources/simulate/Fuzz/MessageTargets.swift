@@ -12,7 +12,7 @@ enum MessageTargets {
 
     // MARK: Messages
 
-    /// An input: which type, which of its versions, each modulo how many there are; then the body.
+    /// An input: which type (two bytes), which of its versions, each modulo how many there are; then the body.
     private static let messages = FuzzTarget(
         name: "frames/messages", about: "read every message and record in every version",
         examples: {
@@ -21,17 +21,18 @@ enum MessageTargets {
                 let ends = versions.count == 1 ? [0] : [0, versions.count - 1]
                 return ends.map { place in
                     let version = versions.lowerBound + Int16(place)
-                    return Bytes(
-                        [UInt8(number), UInt8(place)] + body(entry.type, version, number).array)
+                    let choice = [UInt8(number / 256), UInt8(number % 256), UInt8(place)]
+                    return Bytes(choice + body(entry.type, version, number).array)
                 }
             }
         },
         run: { bytes throws(FuzzTarget.Broken) in
-            guard bytes.count >= 2 else { return }
-            let entry = AllMessages.types[Int(bytes[0]) % AllMessages.types.count]
+            guard bytes.count >= 3 else { return }
+            let number = Int(bytes[0]) * 256 + Int(bytes[1])
+            let entry = AllMessages.types[number % AllMessages.types.count]
             let versions = entry.type.versions
-            let version = versions.lowerBound + Int16(Int(bytes[1]) % versions.count)
-            guard let message = try? entry.type.init(bytes.slice(2..<bytes.count), version: version)
+            let version = versions.lowerBound + Int16(Int(bytes[2]) % versions.count)
+            guard let message = try? entry.type.init(bytes.slice(3..<bytes.count), version: version)
             else { return }
             let encoding = message.encoded(version: version)
             guard let again = try? entry.type.init(encoding, version: version),
