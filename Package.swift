@@ -164,7 +164,7 @@ let package = Package(
                 "ApusPrimitives",
                 "CApusPlatform", "CApusTLS", "ApusEventsClient",
             ],
-            path: "Benchmarks", exclude: ["RESULTS.md", "quix_count.py"]),
+            path: "Benchmarks", exclude: ["RESULTS.md", "KAFKA.md", "quix_count.py"]),
 
         .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         tests("PrimitivesTests", ["ApusPrimitives"]),
