@@ -13,6 +13,12 @@ struct ArchiveSeedTests {
         #expect(try isRepeatable { try ArchiveSeed(seed: 2, event: .restore).run().fingerprint })
     }
 
+    @Test("a follower fetches as soon as it has installed the archive", arguments: [1, 2, 3, 4, 6])
+    func straggler(seed: UInt64) throws {
+        // One delay after the last failure, and no second one.
+        #expect(try ArchiveSeed(seed: seed).timeStraggler() < 1500)
+    }
+
     /// One for each invariant, with what its checker says.
     private static let symptoms: [Sabotage: String] = [
         .reusedNames: "is written twice", .hastySweep: "needs it", .evictedEpochs: "ends epoch",

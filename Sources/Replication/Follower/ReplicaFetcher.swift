@@ -400,12 +400,17 @@ final class ReplicaFetcher {
     }
 
     /// Restarts the log at the archive's end. If the head has not arrived yet, the leader refuses again.
+    ///
+    /// A log that has moved on is fetched at once: during a delay the leader may evict its new end too.
     private func install(_ one: Followed, isNeeded: Bool) {
         one.phase = .busy
         let attempt = one.scope.makeChild()
+        let before = try? one.partition.currentLog.logEndOffset
         let end = { [self] in
             attempt.end()
-            if isNeeded { backOff(one) } else { resume(one, after: nil) }
+            let hasMoved = (try? one.partition.currentLog.logEndOffset) != before
+            if hasMoved { one.backoff.reset() }
+            if isNeeded, !hasMoved { backOff(one) } else { resume(one, after: nil) }
         }
         if !isNeeded { attempt.schedule(after: Self.installMilliseconds, end) }
         one.partition.meetArchive(in: one.generation, attempt) { _ in end() }
