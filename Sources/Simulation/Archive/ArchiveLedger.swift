@@ -44,6 +44,8 @@ final class ArchiveLedger: @unchecked Sendable {
     private let check: BucketLedger
     private unowned let scene: ClusterScene
     private var isLost = false
+    /// Of the newest image.
+    private var metadataOffset = Offset.none
 
     init(
         _ topic: TopicImage, retention: Retention, isLossy: Bool, _ check: BucketLedger,
@@ -67,10 +69,13 @@ final class ArchiveLedger: @unchecked Sendable {
     }
 
     /// The cluster's disks are gone. The next heads are restored ones.
-    func loseCluster() { isLost = true }
+    func loseCluster() { (isLost, metadataOffset) = (true, .none) }
 
     func note(_ image: MetadataImage) {
-        guard let folder = image.archiveFolder, image.topic(id) != nil else { return }
+        guard image.provenance.offset > metadataOffset, let folder = image.archiveFolder,
+            image.topic(id) != nil
+        else { return }
+        metadataOffset = image.provenance.offset
         let isRestored = exchange(&isLost, with: false)
         for index in partitions.indices {
             let head = head(of: index, in: image)

@@ -104,13 +104,33 @@ package final class ArchiveSeed: NodesSeed {
     /// Throws the first thing that was illegal.
     package func run() throws(Violation) -> BrokerSeed.Outcome {
         let start = scene.agenda.now
-        defer {
-            asker.stop()
-            clients?.stop()
-        }
-        scene.whenMetadataChanges = { [unowned self] in clients?.ledger.note($0) }
-        scene.fabric.weather = .calm
+        defer { stopClients() }
         weather.percent = usualPercent
+        try begin()
+        try suffer()
+        if event != .nothing {
+            try undergoEvent()
+            try suffer()
+        }
+        let batches = try audit()
+        return BrokerSeed.Outcome(of: scene, since: start, batches: batches)
+    }
+
+    func stopClients() {
+        asker.stop()
+        clients?.stop()
+    }
+
+    /// Starts the nodes, and the clients of a new topic.
+    func begin() throws(Violation) {
+        scene.whenMetadataChanges = { [unowned self] in clients?.ledger.note($0) }
+        // A head may change while all nodes that are left are stopping.
+        scene.afterEachStep = { [unowned self] in
+            for node in scene.nodes {
+                if let image = node.stoppingImage { clients?.ledger.note(image) }
+            }
+        }
+        scene.fabric.weather = .calm
         for node in scene.nodes {
             node.whenGivenUp = { [reference = SeedReference(self), weak node] in
                 node?.stop()
@@ -121,13 +141,6 @@ package final class ArchiveSeed: NodesSeed {
         try startNodes()
         try createTopic()
         watchDisks()
-        try suffer()
-        if event != .nothing {
-            try undergoEvent()
-            try suffer()
-        }
-        let batches = try audit()
-        return BrokerSeed.Outcome(of: scene, since: start, batches: batches)
     }
 
     func startNodes() throws(Violation) {

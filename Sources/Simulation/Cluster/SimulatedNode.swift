@@ -100,7 +100,10 @@ final class SimulatedNode: @unchecked Sendable {
     var image: MetadataImage? { broker?.image ?? lastImage }
 
     /// As `image`, which stands still once the node stops. A stopping broker serves on for a while.
-    var servedImage: MetadataImage? { stoppingBroker?.image ?? image }
+    var servedImage: MetadataImage? { stoppingImage ?? image }
+
+    /// nil unless the node is stopping.
+    var stoppingImage: MetadataImage? { stoppingBroker?.image }
 
     /// Of the last record in `image`.
     var metadataOffset: Offset { broker?.metadataOffset ?? lastOffset }
