@@ -1,5 +1,4 @@
 import ApusClient
-import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
@@ -8,6 +7,7 @@ import ApusWireProtocol
 import LogCore
 import Testing
 
+@testable import ApusLogEngine
 @testable import ApusReplication
 @testable import ApusServer
 
@@ -36,6 +36,25 @@ import Testing
             let partition = try await cluster.node().partition(0, of: "t")
             var records = partition.follow(from: .earliest).makeAsyncIterator()
             #expect(try await records.next()?.offset == 0)
+        }
+    }
+
+    @Test("a lookup by time that outlasts its replica is refused, and does not find nothing")
+    func lateLookup() async throws {
+        try await TieredCluster.run(nodes: 2) { cluster in
+            try await cluster.create("t")
+            try await cluster.write(0..<20, to: "t")
+            try await cluster.evict("t")
+            let partition = try cluster.view().replica("t", 0)
+            let record = TimestampedOffset(
+                offset: Offset(5), timestamp: Timestamp(time(of: 5)), leaderEpoch: LeaderEpoch(0))
+            #expect(try partition.listed(record, .uncommitted)?.offset == Offset(5))
+            try await cluster.assign([2])
+            try await cluster.eventually("the replica is gone") {
+                (try? partition.currentLog.logStartOffset) == nil
+            }
+            #expect(partition.mustSearchArchive(at: time(of: 5)))
+            #expect(throws: Refusal.self) { try partition.listed(record, .uncommitted) }
         }
     }
 

@@ -124,6 +124,20 @@ final class TieredCluster {
         }
     }
 
+    /// Moves the first partition of topic "t", and waits until that is done.
+    func assign(_ replicas: [Int32]) async throws {
+        var request = AlterPartitionReassignmentsRequest()
+        (request.timeoutMs, request.topics) = (HangDeadline.requestMilliseconds, [.init()])
+        (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
+        request.topics[0].partitions[0].replicas = replicas
+        #expect(try await send(request, 0).responses[0].partitions[0].errorCode == 0)
+        try await eventually("reassigned") {
+            let leader = try view(Int(replicas[0])).image.topic(named: "t")?.partitions[0]
+            return leader?.isr.map(\.rawValue).sorted() == replicas.sorted()
+                && leader?.replicas.count == replicas.count
+        }
+    }
+
     /// Errors count as "not yet".
     func eventually(_ what: String, _ holds: () async throws -> Bool) async throws {
         let end = ContinuousClock.now + .seconds(HangDeadline.seconds)

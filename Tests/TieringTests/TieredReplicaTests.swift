@@ -11,19 +11,6 @@ import Testing
 @testable import ApusServer
 
 @Suite("Replicas continue the archive") struct TieredReplicaTests {
-    private func assign(_ replicas: [Int32], in cluster: TieredCluster) async throws {
-        var request = AlterPartitionReassignmentsRequest()
-        (request.timeoutMs, request.topics) = (HangDeadline.requestMilliseconds, [.init()])
-        (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
-        request.topics[0].partitions[0].replicas = replicas
-        #expect(try await cluster.send(request, 0).responses[0].partitions[0].errorCode == 0)
-        try await cluster.eventually("reassigned") {
-            let leader = try cluster.view(Int(replicas[0])).image.topic(named: "t")?.partitions[0]
-            return leader?.isr.map(\.rawValue).sorted() == replicas.sorted()
-                && leader?.replicas.count == replicas.count
-        }
-    }
-
     @Test("a new replica copies only the tail, and leads with the archive's producers and epochs")
     func newReplica() async throws {
         try await TieredCluster.run(nodes: 2, ["log.local.retention.bytes": "-1"]) { cluster in
@@ -36,7 +23,7 @@ import Testing
             }
             try await cluster.set(["remote.log.copy.disable": "true"], of: "t")
             try await cluster.write(30..<33, to: "t")
-            try await assign([2], in: cluster)
+            try await cluster.assign([2])
             try await cluster.eventually("2 leads") {
                 try cluster.view(2).partition("t", 0).isLeading
             }
