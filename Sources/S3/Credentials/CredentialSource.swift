@@ -71,7 +71,7 @@ enum CredentialSource: Sendable {
             id: id, secret: variables["AWS_SECRET_ACCESS_KEY"],
             token: variables.value("AWS_SESSION_TOKEN") ?? variables["AWS_SECURITY_TOKEN"])
         guard let key else { throw S3Error("AWS_ACCESS_KEY_ID needs AWS_SECRET_ACCESS_KEY") }
-        return .fixed(key, origin: "AWS_ACCESS_KEY_ID")
+        return .fixed(key, origin: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
     }
 
     private static func webIdentity(_ variables: [String: String], region: String) throws(S3Error)

@@ -118,7 +118,7 @@ package enum ErrorCode: Int16, CaseIterable, Sendable {
     case securityDisabled = 54
     /// Not tried, as another part of the request failed.
     case operationNotAttempted = 55
-    /// The log directory has failed.
+    /// The log directory or the archive's bucket has failed.
     case kafkaStorageError = 56
     /// The broker has no such log directory.
     case logDirNotFound = 57
@@ -349,7 +349,7 @@ package enum ErrorCode: Int16, CaseIterable, Sendable {
         ("TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "Not allowed to use this transactional id."),
         ("SECURITY_DISABLED", "Access control is switched off."),
         ("OPERATION_NOT_ATTEMPTED", "Not tried, as another part of the request failed."),
-        ("KAFKA_STORAGE_ERROR", "The log directory has failed."),
+        ("KAFKA_STORAGE_ERROR", "The log directory or the archive's bucket has failed."),
         ("LOG_DIR_NOT_FOUND", "The broker has no such log directory."),
         ("SASL_AUTHENTICATION_FAILED", "The credentials were refused."),
         ("UNKNOWN_PRODUCER_ID", "Nothing is known of this producer id any more."),
