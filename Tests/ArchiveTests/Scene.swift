@@ -110,10 +110,10 @@ struct Scene {
     let objects: TestObjects
     let messages = Locked<[String]>([])
 
-    init() {
+    init(diskBytes: Int = 1 << 30) {
         world = World(
             clock: clock, random: PosixRandom(),
-            files: MemoryFileSystem(capacity: 1 << 30, clock: clock),
+            files: MemoryFileSystem(capacity: diskBytes, clock: clock),
             background: Inline(),
             log: MessageLog { [messages] _, line in messages.withLock { $0.append(line) } })
         objects = TestObjects("/bucket", world)
@@ -125,10 +125,11 @@ struct Scene {
         return settings
     }
 
-    func open(_ path: String, _ archive: ArchiveSettings?) throws -> LogStore {
+    func open(_ path: String, _ archive: ArchiveSettings?, reserveBytes: Int = 0) throws -> LogStore
+    {
         var options = LogStore.Options()
         (options.housekeepingInterval, options.archive) = (nil, archive)
-        return try LogStore.open(path, options: options, world: world)
+        return try LogStore.open(path, options: options, world: world, reserveBytes: reserveBytes)
     }
 
     /// Restores everything to a new directory, and opens that without the archive.

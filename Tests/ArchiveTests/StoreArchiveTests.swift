@@ -66,6 +66,32 @@ struct StoreArchiveTests {
         #expect(try restoredOffsets() == Array(0..<60))
     }
 
+    @Test(
+        "a disk that has filled while the bucket was away gets room when it is back",
+        arguments: [0, 5000], [false, true])
+    func fullDisk(localBytes: Int, isReopened: Bool) throws {
+        let small = Scene(diskBytes: 400_000)
+        let settings = scene.settings(localBytes: localBytes)
+        scene.objects.fail { _ in true }
+        var store = try small.open("/store", settings, reserveBytes: 32 << 10)
+        #expect(failure { _ = try fill(store, 10_000) }.contains("no space"))
+        let end = try store.topic("t").partition(0).endOffset
+        try store.runHousekeeping()
+        #expect(failure(store.archiveNow) == "the bucket is away")
+        if isReopened {
+            try store.close()
+            store = try small.open("/store", settings, reserveBytes: 32 << 10)
+        }
+
+        scene.objects.fail { _ in false }
+        try store.archiveNow()
+        try store.runHousekeeping()
+        let partition = try fill(store, 500)
+        #expect(try partition.all().map(\.offset) == Array(0..<end + 500))
+        try store.close()
+        #expect(try restoredOffsets() == Array(0..<end + 500))
+    }
+
     @Test("a catalog that is written while the volume is not mounted does not count")
     func unmounted() throws {
         let store = try scene.open("/store", scene.settings(localBytes: 0))
