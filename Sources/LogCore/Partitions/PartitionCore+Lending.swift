@@ -40,20 +40,9 @@ extension PartitionCore {
     }
 
     private func lend(_ records: Records, from first: Int64, _ visit: LentRecord.Visitor) throws {
-        // No span outlives this closure, and each is cut with a check of its bounds.
-        try unsafe records.content.withUnsafeBytes { memory in
-            let content = unsafe memory.bytes
-            try records.forEachPlace { place in
-                if place.offset.rawValue < first { return }
-                var key: RawSpan? = nil
-                var value: RawSpan? = nil
-                if let range = place.key.range { key = content.extracting(range) }
-                if let range = place.value.range { value = content.extracting(range) }
-                let record = LentRecord(
-                    partition: index, offset: place.offset.rawValue,
-                    timestamp: place.timestamp.rawValue)
-                try visit(record, key, value, content.extracting(place.headers))
-            }
+        try records.lend(from: first) { [index] offset, timestamp, key, value, headers in
+            let record = LentRecord(partition: index, offset: offset, timestamp: timestamp)
+            try visit(record, key, value, headers)
         }
     }
 }

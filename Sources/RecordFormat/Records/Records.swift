@@ -42,13 +42,28 @@ package struct Records: Sendable {
         return try pass(try RecordFields(of: index, in: content, at: position))
     }
 
-    /// As `nextPlace` for all records that are left, which takes a fraction of the time.
-    package consuming func forEachPlace(_ visit: (RecordPlace) throws -> Void) throws {
+    /// Gets a record's offset and timestamp, and its bytes for the length of the call.
+    package typealias Borrower = (
+        Int64, Int64, _ key: RawSpan?, _ value: RawSpan?, _ headers: RawSpan
+    ) throws -> Void
+
+    /// Lends each record that is left, from offset `first` on. It takes a fraction of the time of `nextPlace`.
+    package consuming func lend(from first: Int64, to visit: Borrower) throws {
         let content = content
+        // No span outlives this closure, and each is cut with a check of its bounds.
         try unsafe content.withUnsafeBytes { memory in
+            let span = unsafe memory.bytes
             var reader = unsafe FieldReader(memory, from: position)
             while index < Int(header.recordCount) {
-                try visit(try pass(try RecordFields(of: index, from: &reader)))
+                let place = try pass(try RecordFields(of: index, from: &reader))
+                if place.offset.rawValue < first { continue }
+                var key: RawSpan? = nil
+                var value: RawSpan? = nil
+                if let range = place.key.range { key = span.extracting(range) }
+                if let range = place.value.range { value = span.extracting(range) }
+                try visit(
+                    place.offset.rawValue, place.timestamp.rawValue, key, value,
+                    span.extracting(place.headers))
             }
             if reader.remaining > 0 { throw BatchError.trailingBytes(reader.remaining) }
         }
