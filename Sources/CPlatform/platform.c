@@ -43,6 +43,8 @@ void apus_map_large_blocks(int bytes) {
     mallopt(M_TRIM_THRESHOLD, 4 * bytes);
 }
 
+void apus_prefer_huge_pages(void *start, size_t bytes) { madvise(start, bytes, MADV_HUGEPAGE); }
+
 int apus_can_syncfs(int descriptor) {
     struct utsname system;
     int major = 0, minor = 0;

@@ -55,6 +55,15 @@ import Testing
         #expect(text?.utf8.count == body.utf8.count)
     }
 
+    @Test("a body of megabytes is whole", arguments: [(2 << 20) - 1, 2 << 20, (4 << 20) + 1])
+    func huge(count: Int) throws {
+        let body = Bytes(String(repeating: "0123456789", count: count / 10 + 1)).slice(0..<count)
+        var parser = HTTPResponseParser(byteLimit: count)
+        #expect(try parser.take(Bytes("\(Self.ok)Content-Length: \(count)\r\n\r\n")) == nil)
+        #expect(try parser.take(body.slice(0..<7)) == nil)
+        #expect(try parser.take(body.slice(7..<count))?.body == body)
+    }
+
     @Test("a bad response fails with its reason")
     func failures() throws {
         let (ok, chunked) = (Self.ok, Self.chunked)

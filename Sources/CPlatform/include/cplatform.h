@@ -50,6 +50,9 @@ void apus_bound_arenas(int count);
 // malloc maps each block of so many bytes or more by itself, and unmaps it when it is freed.
 void apus_map_large_blocks(int bytes);
 
+// Asks for huge pages in these bytes, which begin at a page. A kernel without them ignores it.
+void apus_prefer_huge_pages(void *start, size_t bytes);
+
 // 1 where syncfs on the file system of `descriptor` reaches the device and reports every failed
 // write-back: Linux 5.8 or later, on a file system known to do so (network and user-space ones
 // return before their server has synced).

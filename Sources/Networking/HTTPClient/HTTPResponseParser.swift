@@ -124,7 +124,7 @@ package struct HTTPResponseParser: ~Copyable {
         case .lastChunk: return .chunkSize
         case .length(let count):
             try requireRoom(for: count)
-            if reply.isSuccess, receive == nil { body = ByteWriter(capacity: min(count, 1 << 30)) }
+            if reply.isSuccess, receive == nil { body = ByteWriter(expecting: min(count, 1 << 30)) }
             return count == 0 ? .done : .content(left: count, isChunk: false)
         }
     }

@@ -14,6 +14,11 @@
         self.capacity = capacity
     }
 
+    init(capacity: Int, alignment: Int) {
+        unsafe base = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: alignment)
+        self.capacity = capacity
+    }
+
     deinit { unsafe base.deallocate() }
 
     /// The whole memory, for the one who fills it.

@@ -35,6 +35,21 @@ extension PosixProcess {
     }
 }
 
+extension ByteWriter {
+    /// For `count` bytes that are all about to be written. Megabytes get huge pages, because a fault for
+    /// each small page costs several times as much as filling it.
+    package init(expecting count: Int) {
+        let hugePage = 2 << 20
+        guard count >= hugePage else {
+            self.init(capacity: count)
+            return
+        }
+        self.init(capacity: 0)
+        storage = ByteStorage(capacity: count, alignment: hugePage)
+        unsafe apus_prefer_huge_pages(storage.base, count / hugePage * hugePage)
+    }
+}
+
 extension FileSystem {
     /// The text of a file of the kernel's, which has no size and comes whole in one read; at most 16 KiB
     /// of it. nil where there is none.
