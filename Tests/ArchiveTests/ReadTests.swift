@@ -36,6 +36,27 @@ struct ReadTests {
         #expect(Set(ranges).count == ranges.count && leader.reader.counts.cachedBytes <= 6000)
     }
 
+    @Test(
+        "a reader that waits gets two ranges ahead, unless others are loading too",
+        arguments: [(readers: 1, ranges: 3), (readers: 2, ranges: 5)])
+    func readAhead(readers: Int, ranges: Int) throws {
+        let sizes = ArchiveSizes(pieceBytes: 1 << 20, rangeBytes: 1024)
+        let leader = try Leader(sizes: sizes, cacheBytes: 100_000)
+        try leader.append(300)
+        try leader.upload()
+        func read(from offset: Int64) {
+            let read = ArchiveRead(from: Offset(offset), maxBytes: 1)
+            leader.reader.read(read, in: leader.archive) { _ in }
+        }
+        // Loads the manifest and the index.
+        read(from: 299)
+        _ = leader.scene.objects.takeCalls()
+        leader.scene.objects.hold()
+        for reader in 0..<readers { read(from: Int64(reader) * 150) }
+        #expect(leader.scene.objects.takeCalls().count == ranges)
+        leader.scene.objects.release()
+    }
+
     @Test("a read keeps to its limits, and an offset below the start is out of range")
     func limits() throws {
         let leader = try Leader(sizes: ArchiveSizes())

@@ -122,16 +122,19 @@ struct SliceQuery: ArchiveQuery {
     }
 }
 
-/// Loads the range after the one that holds an offset.
+/// Loads a range that follows the one that holds an offset.
 struct ReadAhead: ArchiveQuery {
     let offset: Offset
+    /// 1 for the next range.
+    let distance: Int
 
     func run(_ parts: inout ArchiveParts) throws(Interruption) {
         guard offset >= parts.head.start, var piece = try parts.piece(after: offset) else { return }
         var index = try parts.index(of: piece)
-        let current = index.marks[index.markNumber(for: offset)].position
-        var position = parts.range(at: current, of: piece, index).upperBound
-        if position == piece.size {
+        var position = index.marks[index.markNumber(for: offset)].position
+        for _ in 0..<distance {
+            position = parts.range(at: position, of: piece, index).upperBound
+            if position < piece.size { continue }
             guard let next = try parts.piece(after: piece.end) else { return }
             (piece, index, position) = (next, try parts.index(of: next), 0)
         }

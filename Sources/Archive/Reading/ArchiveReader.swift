@@ -13,7 +13,8 @@ package final class ArchiveReader: Sendable {
     let world: World
     let after: ArchiveTimer
     private let cache: PartCache
-    private let readsAhead: Bool
+    /// How many ranges ahead a lone reader may have.
+    private let readAheadLimit: Int
 
     /// - Parameters:
     ///   - cacheBytes: for parts in memory and for requests under way together.
@@ -28,7 +29,7 @@ package final class ArchiveReader: Sendable {
         self.after = after
         cache = PartCache(store, limit: cacheBytes, clock: world.clock, after: after)
         // Otherwise the next range would push out the one that is being read.
-        readsAhead = cacheBytes / 6 >= sizes.rangeBytes
+        readAheadLimit = min(cacheBytes / (6 * sizes.rangeBytes), 2)
     }
 
     /// - Parameter bytesPerSecond: nil for no limit.
@@ -44,20 +45,25 @@ package final class ArchiveReader: Sendable {
 
     // MARK: Records
 
-    /// Completes before it returns if all that it needs is in memory. It also loads the next range.
+    /// Completes before it returns if all that it needs is in memory. It also loads the next range, and one
+    /// more for a reader that has to wait.
     package func read(
         _ read: ArchiveRead, in archive: PartitionArchive,
         then: @escaping ArchiveCompletion<ArchiveSlice>
     ) {
         if let result = cached(read, in: archive) {
-            readAhead(of: read.offset, in: archive)
+            readAhead(1, of: read.offset, in: archive)
             return then(result)
         }
         run(SliceQuery(read), in: archive) { [self] result in
-            if case .success = result { readAhead(of: read.offset, in: archive) }
+            if case .success = result { readAhead(1, of: read.offset, in: archive) }
             then(result)
         }
-        readAhead(of: read.offset, in: archive)
+        readAhead(1, of: read.offset, in: archive)
+        // With more readers, their ranges would push each other out.
+        if cache.transfers.weight <= 2 * sizes.rangeBytes {
+            readAhead(2, of: read.offset, in: archive)
+        }
     }
 
     /// The result of `read` if all that it needs is in memory. It loads nothing.
@@ -74,8 +80,9 @@ package final class ArchiveReader: Sendable {
         }
     }
 
-    private func readAhead(of offset: Offset, in archive: PartitionArchive) {
-        if readsAhead { run(ReadAhead(offset: offset), in: archive, isOptional: true) { _ in } }
+    private func readAhead(_ distance: Int, of offset: Offset, in archive: PartitionArchive) {
+        guard distance <= readAheadLimit else { return }
+        run(ReadAhead(offset: offset, distance: distance), in: archive, isOptional: true) { _ in }
     }
 
     /// The archive's record with the lowest offset whose timestamp is at least `timestamp`.

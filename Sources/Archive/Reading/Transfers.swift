@@ -46,6 +46,8 @@ final class Transfers: Sendable {
     }
 
     var counts: TransferCounts { state.withLock { $0.counts } }
+    /// Of those that are under way.
+    var weight: Int { state.withLock { $0.weight } }
     var bytesPerSecond: Int64? { state.withLock { $0.bytesPerSecond } }
 
     /// - Parameter bytesPerSecond: nil for no limit.
