@@ -128,16 +128,16 @@ class BucketServer:
         return http.client.HTTPConnection(self.host, timeout=30)
 
     def read(
-        self, connection: http.client.HTTPConnection, key: str, start: int, count: int
-    ) -> bytes:
-        """A ranged GET. Empty beyond the object's end."""
+        self, connection: http.client.HTTPConnection, key: str, start: int, buffer: bytearray
+    ) -> int:
+        """A ranged GET that fills the buffer. Returns its bytes, which are 0 beyond the object's end."""
         path = f"/{BUCKET}/{key}"
-        wanted = {"range": f"bytes={start}-{start + count - 1}"}
+        wanted = {"range": f"bytes={start}-{start + len(buffer) - 1}"}
         connection.request("GET", path, headers=signed("GET", self.host, path) | wanted)
         response = connection.getresponse()
-        body = response.read()
+        count = response.readinto(buffer)
         assert response.status in (206, 416), f"GET {key}: {response.status}"
-        return body if response.status == 206 else b""
+        return count if response.status == 206 else 0
 
     def kill(self) -> None:
         if self.process is not None:

@@ -56,14 +56,19 @@ def local_bytes(node: Broker, topic: str) -> int:
 
 
 def fetch_rate(address: str, end: int) -> float:
-    """MB/s of one consumer that asks for 1 MiB at a time, as clients do by default."""
+    """MB/s of one consumer that asks for 1 MiB at a time, as clients do by default.
+
+    Like `get_rate`, it receives into one buffer and parses nothing, because Python's copies cost as much as the broker.
+    """
     offset, began = 0, time.monotonic()
-    with wire.Connection(address) as connection:
+    with wire.Connection(address) as connection, connection.socket.makefile("rb") as stream:
+        buffer = memoryview(bytearray(2 * MIB))
         while offset < end:
             request = wire.fetch_body([("history", 0, offset, MIB)], wait=500)
-            part = wire.Fetched(connection.ask(wire.FETCH, 11, request)).only()
-            assert part.error == 0, f"error {part.error} at {offset}"
-            offset += len(part.records) // len(BATCH) * RECORDS
+            connection.socket.sendall(connection.frame(wire.FETCH, 11, request))
+            size = stream.readinto(buffer[: int.from_bytes(stream.read(4), "big")])
+            assert size > len(BATCH), f"no records at {offset}: {bytes(buffer[:size])!r}"
+            offset += size // len(BATCH) * RECORDS
     return offset // RECORDS * len(BATCH) / 1e6 / (time.monotonic() - began)
 
 
@@ -73,10 +78,10 @@ def get_rate(server: BucketServer, prefix: str, connections: int) -> float:
     keys = [str(path.relative_to(top)) for path in (top / prefix).rglob("*.piece")]
 
     def read(share: list[str]) -> int:
-        connection, total = server.connect(), 0
+        connection, total, buffer = server.connect(), 0, bytearray(RANGE)
         for key in share:
             start = 0
-            while (count := len(server.read(connection, key, start, RANGE))) == RANGE:
+            while (count := server.read(connection, key, start, buffer)) == RANGE:
                 start += RANGE
             total += start + count
         connection.close()
