@@ -16,6 +16,7 @@ enum Simulate {
         """
 
     static func main() {
+        HeldLocks.startChecking()
         let words = Array(CommandLine.arguments.dropFirst())
         let succeeded =
             switch words.first {

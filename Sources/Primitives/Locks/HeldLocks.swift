@@ -29,7 +29,7 @@ public final class HeldLocks {
     static var scheduler: (any ThreadScheduler)? { isChecked ? current.scheduler : nil }
     @usableFromInline static var hasScheduler: Bool { scheduler != nil }
 
-    /// Checks every lock that is created from now on, also in a release build.
+    /// Checks every lock that is created from now on, and `LoopBound.hotValue`, also in a release build.
     public static func startChecking() { checksNewLocks.store(true, ordering: .relaxed) }
 
     private static let ofThread = ThreadLocal<HeldLocks>()

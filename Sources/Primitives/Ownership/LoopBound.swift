@@ -36,14 +36,8 @@ public struct LoopBound<State>: @unchecked Sendable {
         return state
     }
 
-    /// As `value`, but only debug builds check the loop. For the path of each request.
-    @inlinable public var hotValue: State {
-        // Not an `assert`: the simulator's build is optimised, and sets DEBUG.
-        #if DEBUG
-        precondition(loop.isCurrent, "state was used off its loop")
-        #endif
-        return state
-    }
+    /// As `value`, but only debug builds and the simulator check the loop. For the path of each request.
+    @inlinable public var hotValue: State { _slowPath(HeldLocks.isChecked) ? value : state }
 
     /// Queues `job` for the loop, so it never runs inside this call. From any thread.
     @inlinable public func execute(_ job: @escaping @Sendable (State) -> Void) {

@@ -41,7 +41,6 @@ final class ClusterScene: ClientScene {
         let sink = trace.map { TraceLog(agenda.clock, $0) }
         let fabric = Fabric(agenda: agenda)
         let judge = Judge(clock: agenda.clock, trace: sink)
-        if isInterleaved { HeldLocks.startChecking() }
         let pauses =
             isInterleaved
             ? PausePlan(seed: random.next(), sabotage: sabotage, judge: judge, trace: sink) : nil

@@ -29,6 +29,7 @@ package final class Agenda: Sendable {
     package init(
         seed: UInt64, clock: SimulatedClock = SimulatedClock(), isInterleaved: Bool = false
     ) {
+        HeldLocks.startChecking()
         self.clock = clock
         relay = isInterleaved ? Relay() : nil
         state = Mutex(State(random: SeededRandom(seed: seed)))
