@@ -18,6 +18,8 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
 
     /// What a `read_committed` fetch returns, if that is not `records`.
     let committed = Mutex<FetchResponse.PartitionData?>(nil)
+    /// What a fetch that may wait returns, if that is something else.
+    let afterWaiting = Mutex<FetchResponse.PartitionData?>(nil)
     private let responses = Mutex<[any ResponseMessage]>([])
 
     /// From now on, requests of this response's kind get it.
@@ -39,6 +41,11 @@ final class FakeBroker: ConsoleBackend, ApusPrimitives.Clock, BackgroundWork {
         fetched.responses[0].partitions = [.init()]
         fetched.responses[0].partitions[0].records = .bytes(records.withLock { $0 })
         if (request as? FetchRequest)?.isolationLevel == 1, let data = committed.withLock({ $0 }) {
+            fetched.responses[0].partitions = [data]
+        }
+        if let fetch = request as? FetchRequest, fetch.minBytes > 0, fetch.maxWaitMs > 0,
+            let data = afterWaiting.withLock({ $0 })
+        {
             fetched.responses[0].partitions = [data]
         }
         answer(fetched as? Request.Response ?? Request.Response())

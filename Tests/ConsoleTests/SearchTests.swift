@@ -149,6 +149,38 @@ struct SearchTests {
         #expect(try outcomes(from: 2) == [.string("pending")])
     }
 
+    @Test(
+        "an empty fetch below the high watermark is not the end",
+        arguments: ["newest", "oldest", "whole", "export"], [0, 3] as [Int64])
+    func recordsOnTheirWay(mode: String, lastStable: Int64) throws {
+        var data = FetchResponse.PartitionData()
+        (data.lastStableOffset, data.highWatermark) = (lastStable, 3)
+        fixture.broker.committed.withLock { [data] in $0 = data }
+        fixture.broker.afterWaiting.withLock { [data] in $0 = data }
+        let more = #","mode":"\#(mode)""#
+        #expect(try fixture.scan(from: 1, to: 3, more: more)["next"] == .string("1"))
+        #expect(try fixture.scan(from: 3, to: 9, more: more)["next"] == .string("9"))
+
+        try append(3, at: 0)
+        let records = fixture.broker.records.withLock { exchange(&$0, with: .empty) }
+        fixture.broker.afterWaiting.withLock { $0?.records = .bytes(records) }
+        #expect(offsets(try fixture.scan(from: 1, to: 3, more: more))?.first == "1")
+    }
+
+    @Test("an export is told of headers that are left out", arguments: [1000, 1001])
+    func manyHeaders(count: Int) throws {
+        var builder = RecordBatchBuilder(baseOffset: .zero, compression: .none)
+        let headers = [RecordHeader](repeating: RecordHeader("h", nil), count: count)
+        builder.append(timestamp: Timestamp(1), key: nil, value: nil, headers: headers)
+        let batch = try builder.build()
+        fixture.broker.records.withLock { $0 = batch }
+        let found = try fixture.scan(from: 0, to: 1, more: #","mode":"export""#)
+        let message = try #require(found["messages"]?.elements?.first)
+        let omitted = count > Scan.headerLimit ? count : 0
+        #expect(message["omittedHeaders"] == .string("\(omitted)"))
+        #expect(message["headers"]?.elements?.count == count - omitted)
+    }
+
     @Test("more than eight terms are refused")
     func manyTerms() {
         #expect(throws: HTTPRefusal.self) { try RecordFilter("1 2 3 4 5 6 7 8 9") }
