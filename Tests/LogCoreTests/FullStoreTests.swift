@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
+import Dispatch
 import Testing
 
 @testable import LogCore
@@ -186,6 +187,37 @@ struct FullStoreTests {
         }
         #expect(appended.map(\.offsets) == [0..<1])
         #expect(try topic.values == ["once"])
+    }
+
+    @Test(
+        "an append to several partitions that does not fit writes to none, also beside others",
+        arguments: 0..<4, [1, 3])
+    func spanning(step: Int, threads: Int) throws {
+        let store = try LogStore.inMemory(capacity: (2 << 20) + step * 137_000)
+        let topic = try store.createTopic("t", partitions: 4)
+        let large = RecordBytes(String(repeating: "x", count: 100_000))
+        let records = (0..<4).map { NewRecord(large, timestamp: $0) }
+        DispatchQueue.concurrentPerform(iterations: threads) { _ in
+            let error = storeError {
+                while true { try topic.append(records) { record, _ in Int(record.timestamp ?? 0) } }
+            }
+            #expect(error?.isStorageFull == true)
+        }
+        let ends = try topic.partitions.map { try $0.endOffset }
+        #expect(Set(ends).count == 1 && ends[0] >= 4 && store.directory.isFull)
+    }
+
+    @Test("an append whose room is taken after its first partition is finished from the reserve")
+    func overtaken() throws {
+        let topic = try rig.open().createTopic("t", partitions: 2)
+        let records = [NewRecord(value, key: "k"), NewRecord(value)]
+        func append() throws { try topic.append(records) { record, _ in record.key == nil ? 1 : 0 } }
+        rig.disk.fill(afterWrites: 1)
+        try append()
+        #expect(storeError(append)?.isStorageFull == true)
+        rig.disk.makeRoom()
+        try append()
+        #expect(try topic.partitions.map { try $0.endOffset } == [2, 2])
     }
 
     @Test("a bad record for one partition keeps an append out of all partitions")

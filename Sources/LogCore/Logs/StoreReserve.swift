@@ -7,13 +7,13 @@ internal import Synchronization
 /// The file `apus-reserve` holds disk space, and its content means nothing. A write that makes room, or that
 /// finishes a change, is tried again with more space: first that of deleted files which wait for their
 /// removal, then a part of the reserve. What the write leaves over is
-/// taken back at once. Appends fail until the reserve is whole again, so that they never get its space.
+/// taken back at once. Appends fail until the reserve is whole again, so that none begins with its space.
 ///
 /// Bound: `baseBytes` and 4 KiB a partition; at most 4 MiB, and an eighth of the disk.
 final class StoreReserve: Sendable {
     /// How much of the reserve a write may use.
     enum Share {
-        /// For what a program may do over and over: cursor commits, syncs, markers.
+        /// For what a program may do over and over: cursor commits, syncs, markers, the rest of an append.
         case half
         /// For what makes room or saves the records: settings, deletions, backups, opening.
         case all
@@ -30,7 +30,7 @@ final class StoreReserve: Sendable {
     private static let firstStep = 16 << 10
 
     /// Bytes that do not compress, as many as Btrfs and ZFS compress at a time.
-    private static let filler: Bytes = {
+    static let filler: Bytes = {
         var writer = ByteWriter(capacity: 128 << 10)
         var word: UInt64 = 1
         while writer.count < 128 << 10 {
@@ -46,6 +46,9 @@ final class StoreReserve: Sendable {
     private let borrowers = Guarded(0, rank: .branch)
     /// Space has been released, and not all of it is back.
     private let isLent = Atomic(false)
+    /// Held by an append that has secured scarce room. See `securing`.
+    let turn = Guarded((), rank: .storeCall)
+    let isTurnTaken = Atomic(false)
 
     /// - Parameter baseBytes: zero for a store that keeps no reserve.
     init(in directory: LogDirectory?, baseBytes: Int) {
@@ -80,11 +83,17 @@ final class StoreReserve: Sendable {
         }
     }
 
-    /// Call this before an append.
+    /// Call this before an append, without a lock. It waits for one that has secured scarce room.
     ///
     /// - Throws: `storageFull` while the only free space may be the reserve's.
     @inline(__always)
     func requireWhole() throws(LogStoreError) {
+        if isTurnTaken.load(ordering: .relaxed) { turn.withLock { _ in } }
+        try requireNothingLent()
+    }
+
+    @inline(__always)
+    func requireNothingLent() throws(LogStoreError) {
         if isLent.load(ordering: .relaxed) { try takeBack() }
     }
 
@@ -139,11 +148,11 @@ final class StoreReserve: Sendable {
     }
 
     /// nil once the store has let the directory go, because it may have another owner.
-    private var owned: LogDirectory? {
+    var owned: LogDirectory? {
         directory?.isLocked == true ? directory : nil
     }
 
-    private var capacity: (total: Int, free: Int)? {
+    var capacity: (total: Int, free: Int)? {
         owned.flatMap { try? $0.context.world.files.capacity($0.path) }
     }
 

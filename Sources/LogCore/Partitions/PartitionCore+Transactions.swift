@@ -8,10 +8,10 @@ extension PartitionCore {
     /// offsets of its records.
     ///
     /// - Parameter expected: the offset that the first of them must get.
+    /// - Precondition: the caller has asked the reserve.
     func writeBetweenTransactions(
         _ batch: Bytes, expected: Int64?
     ) throws(LogStoreError) -> Range<Int64> {
-        try transactions.reserve.requireWhole()
         do throws(LogError) {
             return try storeLog.write(batch, expected: expected, isYielding: true)
         } catch .transactionUnderWay {

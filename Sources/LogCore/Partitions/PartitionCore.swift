@@ -76,7 +76,10 @@ final class PartitionCore: Sendable {
         if indices?.isEmpty ?? records.isEmpty {
             return try appendNothing(expected: expected, now: clock.wall())
         }
-        return try append(encode(records, at: indices, settings), settings, expected: expected)
+        let encoded = try encode(records, at: indices, settings)
+        prepareKeyIndex(for: encoded, settings)
+        try transactions.reserve.requireWhole()
+        return try append(encoded, expected: expected)
     }
 
     /// The records of one append, ready to be written once.
@@ -99,15 +102,19 @@ final class PartitionCore: Sendable {
         return Encoded(batches: batches, recordCount: indices?.count ?? records.count, time: now)
     }
 
-    /// The second step of `append`.
+    /// The second step of `append`. The index may write files of its own.
     @inline(__always)
-    func append(
-        _ encoded: Encoded, _ settings: TopicSettings, expected: Int64? = nil
-    ) throws(LogStoreError) -> Appended {
-        if settings.indexesKeys {
-            keyIndex.prepareToAppend(
-                encoded.batches, records: encoded.recordCount, settings, in: storeLog)
-        }
+    func prepareKeyIndex(for encoded: Encoded, _ settings: TopicSettings) {
+        guard settings.indexesKeys else { return }
+        keyIndex.prepareToAppend(
+            encoded.batches, records: encoded.recordCount, settings, in: storeLog)
+    }
+
+    /// The last step of `append`.
+    ///
+    /// - Precondition: the caller has asked the reserve.
+    @inline(__always)
+    func append(_ encoded: Encoded, expected: Int64? = nil) throws(LogStoreError) -> Appended {
         let offsets = try writeBetweenTransactions(encoded.batches, expected: expected)
         return Appended(partition: index, offsets: offsets, timestamp: encoded.time.rawValue)
     }

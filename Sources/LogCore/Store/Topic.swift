@@ -88,8 +88,8 @@ public struct Topic: Sendable {
     /// Within a partition they keep their order and are one batch: all of them are there or none, also
     /// after a crash, and no other record comes between. So they must fit in one batch
     /// (`TopicSettings.maximumBatchBytes`), unless `splitBatchBytes` is set. Partitions are written one
-    /// after another, by number. If one fails, what was written to those before it stays, and the error
-    /// is `incomplete`, which names them.
+    /// after another, by number, and none is written unless the disk has room for all. If one fails all
+    /// the same, what was written to those before it stays, and the error is `incomplete`, which names them.
     ///
     /// - Parameters:
     ///   - durability: nil for the topic's own.

@@ -118,11 +118,28 @@ final class TopicCore: Sendable {
             let partition = try partition(index)
             parts.append((partition, try partition.encode(records, at: places, settings)))
         }
+        for (partition, encoded) in parts { partition.prepareKeyIndex(for: encoded, settings) }
+        return try write(parts)
+    }
+
+    /// Writes nothing unless all of it fits. If something else takes the room meanwhile, the rest goes into
+    /// the reserve.
+    private func write(_ parts: [(partition: PartitionCore, encoded: PartitionCore.Encoded)])
+        throws(LogStoreError) -> [Appended]
+    {
+        guard let first = parts.first else { return [] }
+        let reserve = first.partition.transactions.reserve
+        let bytes = parts.reduce(0) { $0 + $1.encoded.batches.count }
         var appended: [Appended] = []
         appended.reserveCapacity(parts.count)
         do throws(LogStoreError) {
-            for (partition, encoded) in parts {
-                appended.append(try partition.append(encoded, settings))
+            try reserve.securing(bytes, in: parts.count) { () throws(LogStoreError) in
+                appended.append(try first.partition.append(first.encoded))
+                try reserve.spend(.half) { () throws(LogStoreError) in
+                    for (partition, encoded) in parts.dropFirst(appended.count) {
+                        appended.append(try partition.append(encoded))
+                    }
+                }
             }
         } catch {
             throw appended.isEmpty ? error : error.afterChange(appending: appended)
