@@ -58,6 +58,44 @@ struct BackupSafetyTests {
         #expect(try LogStore.open(backup).topic("t").values.count == 200)
     }
 
+    @Test(
+        "a restored store does not replace a newer backup, however far it has come since",
+        arguments: [0, 1, 5], [true, false])
+    func newerBackup(appends: Int, hasHistory: Bool) throws {
+        try store.createTopic("t").append("old")
+        try store.backup(to: root + "/restored")
+        try store.topic("t").append("only in the backup")
+        try store.backup(to: backup)
+        if !hasHistory {
+            var manifest = try #require(try BackupManifest.read(in: backup, files))
+            manifest.entries["apus-backup-history"] = nil
+            try BackupDirectory(path: backup, files: files).save(manifest)
+        }
+        let restored = try LogStore.open(root + "/restored", world: scene.world)
+        for _ in 0..<appends {
+            try restored.topic("t").append("new")
+            try restored.backup(to: root + "/elsewhere")
+        }
+        let error = storeError { try restored.backup(to: backup) }
+        #expect(error?.description.contains("would lose records") == true)
+        try store.backup(to: backup)
+        #expect(try LogStore.open(backup).topic("t").values == ["old", "only in the backup"])
+    }
+
+    @Test("a store whose disk is put back does not replace a backup that has a newer topic")
+    func olderDisk() throws {
+        try store.createTopic("t").append("old")
+        try store.backup(to: backup)
+        try store.close()
+        try TemporaryDirectory.copy(scene.path, to: root + "/older")
+        let later = try LogStore.open(scene.path, world: scene.world)
+        try later.createTopic("new").append("only in the backup")
+        try later.backup(to: backup)
+        let older = try LogStore.open(root + "/older", world: scene.world)
+        #expect(storeError { try older.backup(to: backup) } != nil)
+        #expect(try LogStore.open(backup).topic("new").values == ["only in the backup"])
+    }
+
     @Test("it has the note of which cursors a broker has adopted")
     func adoptedCursors() throws {
         try fill()

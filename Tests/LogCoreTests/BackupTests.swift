@@ -307,18 +307,21 @@ struct BackupTests {
         #expect(storeError { try store.backup(to: backup) } == .closed)
     }
 
-    @Test("a store restored from a backup may replace that backup")
+    @Test("a restored store may replace the backup that it came from, and older ones")
     func restoredStore() throws {
         try fill(store.createTopic("t"), 0..<2)
+        let older = scene.directory.path + "/older"
+        try store.backup(to: older)
+        try fill(store.topic("t"), 2..<4)
         try store.backup(to: backup)
         let path = scene.directory.path + "/successor"
         try TemporaryDirectory.copy(backup, to: path)
-        try fill(store.topic("t"), 2..<4)
-        try store.backup(to: backup)
         let successor = try LogStore.open(path, world: scene.world)
         try fill(successor.topic("t"), 5..<9)
-        try successor.backup(to: backup)
+        for target in [backup, older] { try successor.backup(to: target) }
         #expect(try restored() == contents(of: successor))
+        try fill(store.topic("t"), 9..<20)
+        #expect(refusal(backup).contains("would lose records"))
     }
 
     @Test(

@@ -31,7 +31,9 @@ struct BackupWriter {
         self.manifest = manifest
     }
 
-    mutating func write(_ snapshot: StoreSnapshot) throws {
+    /// - Parameter history: nil unless it has the new manifest's run.
+    mutating func write(_ snapshot: StoreSnapshot, _ history: BackupHistory?) throws {
+        if let history { try put(history.encoded, at: BackupHistory.fileName) }
         for partition in snapshot.partitions { try write(partition) }
         try put(snapshot.catalog.encoded, at: TopicCatalog.fileName)
         for kind in [OffsetCheckpoint.recoveryPoint, .highWatermark, .logStart, .cleaner] {

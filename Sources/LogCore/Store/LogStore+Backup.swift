@@ -28,10 +28,10 @@ extension LogStore {
     /// Retention and compaction wait while a backup runs, and a backup waits for a compaction that is
     /// under way.
     ///
-    /// - Parameter path: a directory outside the store that is missing, is empty, or holds a backup of
-    ///   this store.
-    /// - Throws: `io` for any other directory, including a backup whose records were changed by opening
-    ///   it and writing to it; `io` for a store in memory, or one that has evicted records;
+    /// - Parameter path: a directory outside the store that is missing, is empty, or holds an earlier
+    ///   backup of this store.
+    /// - Throws: `io` for any other directory, including a backup that is newer than a restored store, and
+    ///   one whose records were changed by opening it and writing to it; `io` for a store in memory, or one that has evicted records;
     ///   `locked` if the directory is in use; `damaged` if a partition is;
     ///   `storageFull`, `closed`, `offline`.
     @discardableResult
@@ -124,15 +124,25 @@ extension LogStore {
         _ last: BackupManifest, in target: BackupDirectory, _ id: UUID128,
         takeSnapshot: () throws -> StoreSnapshot
     ) throws -> BackupSummary {
+        var history = try BackupHistory(in: path, world.files)
+        let isAncestor = history.descends(from: last)
+        if isAncestor == false {
+            throw Self.refusalToLose(target, "it is newer than this store, or of a copy of it")
+        }
         var intact = last.entries
         for name in try target.reconcile(with: last) { intact[name] = nil }
+        let run = try nextRun(in: &history)
         var writer = BackupWriter(
             from: path, to: target, previous: intact,
-            manifest: BackupManifest(state: .complete, store: id, run: .random(world.random)))
+            manifest: BackupManifest(state: .complete, store: id, run: run ?? .random(world.random))
+        )
         let snapshot = try takeSnapshot()
         do {
+            let loss = try BackupComparison(directory: target, entries: intact).loss(
+                in: snapshot, isAncestor: isAncestor == true, isOfThisStore: last.store != .zero)
+            if let loss { throw Self.refusalToLose(target, loss) }
             try reserve.spend(.all) { () throws(LogStoreError) in try snapshot.synchronize() }
-            try writer.write(snapshot)
+            try writer.write(snapshot, run == nil ? nil : history)
             // The files may have been those of a new topic with the same name.
             if let ending = snapshot.ending { throw ending }
             try target.synchronizeDirectories(of: writer.manifest)
@@ -181,15 +191,33 @@ extension LogStore {
     /// The store's id, which its first backup creates. Zero if the disk has no room for it.
     private func storeID() throws -> UUID128 {
         if let id = try savedID(in: path) { return id }
-        let file = path + "/" + BackupManifest.storeIDFileName
         let id = UUID128.random(world.random)
-        do throws(FileError) {
-            try world.files.replaceDurably(file, with: Bytes("\(id)\n"), directory: path)
+        return try saveIfRoom(Bytes("\(id)\n"), as: BackupManifest.storeIDFileName) ? id : .zero
+    }
+
+    /// Names the next backup in the store's history. Returns nil if the disk has no room for that.
+    private func nextRun(in history: inout BackupHistory) throws -> UUID128? {
+        let branch = backupBranch.withLock { $0 } ?? world.random.next()
+        backupBranch.withLock { $0 = branch }
+        let run = history.advance(on: branch)
+        return try saveIfRoom(history.encoded, as: BackupHistory.fileName) ? run : nil
+    }
+
+    /// Returns false if not even the reserve has room. That must not keep the records from being saved.
+    private func saveIfRoom(_ bytes: Bytes, as name: String) throws -> Bool {
+        do throws(LogStoreError) {
+            try reserve.spend(.all) { () throws(LogStoreError) in
+                do throws(FileError) {
+                    try world.files.replaceDurably(path + "/" + name, with: bytes, directory: path)
+                } catch {
+                    throw LogStoreError(error)
+                }
+            }
         } catch {
-            if error.isNoSpace { return .zero }
-            throw error
+            guard case .storageFull = error else { throw error }
+            return false
         }
-        return id
+        return true
     }
 
     private func savedID(in directory: String) throws -> UUID128? {
@@ -201,6 +229,13 @@ extension LogStore {
     /// The path from the root on, without `.` and repeated slashes.
     private static func normalized(_ path: String) -> String {
         "/" + absolute(path).split(separator: "/").filter { $0 != "." }.joined(separator: "/")
+    }
+
+    private static func refusalToLose(_ target: BackupDirectory, _ reason: String) -> LogStoreError {
+        refusal(
+            target.path,
+            "the backup there would lose records, because \(reason): restore that backup, or back up "
+                + "to a new directory")
     }
 
     private static func refusal(_ path: String, _ reason: String) -> LogStoreError {

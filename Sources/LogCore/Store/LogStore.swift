@@ -52,6 +52,8 @@ public final class LogStore: Sendable {
     private let state: Guarded<State>
     /// Held while retention is applied, and by `close`. Locked before `changes`.
     let retention = Guarded((), rank: .retention)
+    /// Chosen by the first backup of this opening. See `BackupHistory`.
+    let backupBranch = Guarded<UInt64?>(nil)
     /// Held while topics are made, changed or deleted, and by `close`, so that `state` is never held
     /// during work on the disk.
     let changes = Guarded((), rank: .topics)
