@@ -1,5 +1,7 @@
+internal import ApusArchive
 internal import ApusObjectStorage
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// An object store in a directory on a disk of its own, for a caller that blocks: each call completes before it
 /// returns. It may fail, be carried out and fail, be carried out later, or read a wrong bit.
@@ -32,6 +34,34 @@ final class FlakyObjects: ObjectStore, @unchecked Sendable {
     var keys: [String] { disk.state.paths.map { String($0.dropFirst(Self.root.count + 1)) } }
 
     func landLateCalls() { for call in exchange(&late, with: []) { call() } }
+
+    func lose(_ key: String) throws { try disk.remove(Self.root + "/" + key) }
+
+    /// Flips one bit.
+    func damage(_ key: String) throws {
+        let file = try disk.open(Self.root + "/" + key, .readWrite)
+        let position = random.below(try file.size())
+        try file.write(Bytes([file.read(count: 1, at: position)[0] ^ 1]), at: position)
+    }
+
+    /// The partition and the offsets of a piece; nil for any other object.
+    func records(in key: String) throws -> (partition: String, offsets: Range<Int64>)? {
+        guard let object = ArchiveKeys(folder: "store").object(ofKey: key),
+            object.name.kind == .piece
+        else { return nil }
+        var rest = try disk.readAll(Self.root + "/" + key, limit: .max)
+        var headers: [RecordBatchHeader] = []
+        // The index follows the batches. After the head of its seal, it begins with the topic.
+        while !rest.array.starts(with: "APUS".utf8) {
+            headers.append(try RecordBatchHeader(reading: rest))
+            rest = rest.slice(headers[headers.count - 1].sizeInBytes..<rest.count)
+        }
+        var reader = ByteReader(rest.slice(6..<rest.count))
+        return (
+            "\(try reader.readString(compact: false))-\(object.partition)",
+            headers[0].baseOffset.rawValue..<headers[headers.count - 1].nextOffset.rawValue
+        )
+    }
 
     func put(_ key: String, _ data: ObjectData, then: @escaping Completion<Void>) {
         // The identity is always the same bytes.

@@ -11,24 +11,27 @@ internal import LogCore
 /// - a restore gives the store as it was at one moment, not before the last upload that succeeded;
 /// - no key is written twice, and once faults end no garbage stays.
 ///
+/// Then a `StoreOperator` has an accident with it.
+///
 /// `@unchecked Sendable`: the object store calls back on the thread that runs the round.
 package final class StoreArchiveRound: @unchecked Sendable {
     /// What a program can read, by `LogPartition.name`. Of a compacted topic, only the newest values count.
-    private typealias Moment = [String: String]
+    typealias Moment = [String: String]
 
     package static let operations = 40
     private static let topics = ["events", "trimmed", "table"]
-    private static let delay: Int64 = 100_000
+    static let delay: Int64 = 100_000
 
     package let seed: UInt64
     /// What was done, in order.
-    package private(set) var trace: [String] = []
+    package internal(set) var trace: [String] = []
 
     private var random: SeededRandom
-    private let clock = SimulatedClock()
-    private var disk = SimulatedDisk()
-    private let objects: FlakyObjects
-    private var store: LogStore?
+    let clock = SimulatedClock()
+    var disk = SimulatedDisk()
+    let objects: FlakyObjects
+    var store: LogStore?
+    var localBytes: Int
     private var worlds: UInt64 = 0
     private var serial = 0
     private var isCompactionPaused = false
@@ -42,6 +45,7 @@ package final class StoreArchiveRound: @unchecked Sendable {
         HeldLocks.startChecking()
         self.seed = seed
         random = SeededRandom(seed: seed)
+        localBytes = Int(seed % 3) * 600
         objects = FlakyObjects(seed: seed, clock: clock)
     }
 
@@ -57,6 +61,7 @@ package final class StoreArchiveRound: @unchecked Sendable {
                 if number % 8 == 7 { try compare(opened()) }
             }
             try settle()
+            try StoreOperator(self).run()
         } catch {
             throw error as? Violation ?? Violation("\(trace.last ?? "opening") fails: \(error)")
         }
@@ -78,10 +83,10 @@ package final class StoreArchiveRound: @unchecked Sendable {
 
     // MARK: The store
 
-    private func settings(isEvicting: Bool) -> ArchiveSettings {
+    func settings(isEvicting: Bool) -> ArchiveSettings {
         var settings = ArchiveSettings(objects)
         settings.interval = nil
-        settings.localBytes = isEvicting ? Int(seed % 3) * 600 : nil
+        settings.localBytes = isEvicting ? localBytes : nil
         settings.deleteDelay = .milliseconds(Self.delay)
         settings.cacheBytes = seed % 4 == 0 ? 0 : 16 << 10
         settings.sizes = ArchiveSizes(
@@ -89,7 +94,7 @@ package final class StoreArchiveRound: @unchecked Sendable {
         return settings
     }
 
-    private func world(_ disk: SimulatedDisk) -> World {
+    func world(_ disk: SimulatedDisk) -> World {
         worlds += 1
         return SimulatedWorld(disk: disk, clock: clock, seed: seed &* 1000 &+ worlds).world
     }
@@ -106,9 +111,9 @@ package final class StoreArchiveRound: @unchecked Sendable {
         return store
     }
 
-    private func open() throws { store = try open("/store", on: disk, settings(isEvicting: true)) }
+    func open() throws { store = try open("/store", on: disk, settings(isEvicting: true)) }
 
-    private func opened() throws(Violation) -> LogStore {
+    func opened() throws(Violation) -> LogStore {
         guard let store else { throw Violation("the store is not open") }
         return store
     }
@@ -189,7 +194,7 @@ package final class StoreArchiveRound: @unchecked Sendable {
     }
 
     /// Reads all of a store.
-    private func moment(of store: LogStore) throws -> Moment {
+    func moment(of store: LogStore) throws -> Moment {
         var moment = Moment()
         for (name, found) in try StoreContents(store).partitions {
             moment[name] = Self.summary(
@@ -300,6 +305,13 @@ package final class StoreArchiveRound: @unchecked Sendable {
             moments.contains(found), "the restored store has \(found), and none of \(moments)")
     }
 
+    /// A complete copy on a disk of its own.
+    func restoredCopy() throws -> LogStore {
+        let target = SimulatedDisk(DiskState(), clock: clock)
+        try LogStore.restore(from: settings(isEvicting: false), to: "/copy", world: world(target))
+        return try open("/copy", on: target, nil)
+    }
+
     /// Without faults the archive catches up, and keeps only what a restore reads.
     private func settle() throws {
         trace.append("faults end")
@@ -311,9 +323,7 @@ package final class StoreArchiveRound: @unchecked Sendable {
         }
         try compare(opened())
         objects.readKeys = []
-        let target = SimulatedDisk(DiskState(), clock: clock)
-        try LogStore.restore(from: settings(isEvicting: false), to: "/copy", world: world(target))
-        try compare(open("/copy", on: target, nil))
+        try compare(restoredCopy())
         try require(objects.rewrittenKeys.isEmpty, "written twice: \(objects.rewrittenKeys)")
         let keys = ArchiveKeys(folder: "store")
         let read = objects.readKeys.compactMap(keys.object(ofKey:))

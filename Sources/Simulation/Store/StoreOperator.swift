@@ -1,0 +1,246 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// Has an accident with a store that archives, and then does what the store's errors advise. If one offers
+/// several ways out, it takes any of them.
+///
+/// Afterwards the store runs past all delays of deletion, and everything is read from it and from a restore.
+/// Only the records of a lost piece that no disk had may be missing, and only if an error or a result has
+/// named them.
+final class StoreOperator {
+    enum Accident: CaseIterable {
+        case lostDisk, olderDisk, emptiedBucket
+        /// The store goes on.
+        case lostObject
+        case lostObjectAndDisk
+    }
+
+    /// The raw value is how a message names it.
+    private enum Remedy: String, CaseIterable {
+        case restore = "restore"
+        case takeOver = "takeOverArchive"
+        case deleteRecords = "deleteRecords"
+    }
+
+    private static let objectKinds = ["identity", "catalogs", ".manifest", ".page", ".piece"]
+
+    private let round: StoreArchiveRound
+    private var random: SeededRandom
+    /// The offsets that may be missing, by partition.
+    private var excused: [String: Range<Int64>] = [:]
+    private var named: [(partition: String, offsets: Range<Int64>)] = []
+    /// The store has taken over an archive that had more.
+    private var hasReplaced = false
+
+    private var objects: FlakyObjects { round.objects }
+    private var settings: ArchiveSettings { round.settings(isEvicting: true) }
+
+    init(_ round: StoreArchiveRound) {
+        self.round = round
+        random = SeededRandom(seed: round.seed ^ 0x6f70)
+    }
+
+    func run() throws {
+        let accident = Accident.allCases[Int(round.seed % UInt64(Accident.allCases.count))]
+        try work()
+        let olderDisk = round.disk.state
+        try work()
+        if random.chance(2) { try passDelays() }
+        let before = try StoreContents(round.opened())
+        round.trace.append("the accident: \(accident)")
+        switch accident {
+        case .lostDisk: try start(on: DiskState())
+        case .olderDisk: try start(on: olderDisk)
+        case .emptiedBucket: try emptyBucket(before)
+        case .lostObject: try loseObject(isDiskLost: false)
+        case .lostObjectAndDisk:
+            try loseObject(isDiskLost: true)
+            try restore()
+        }
+        try obey { try round.opened().archiveNow() }
+        if hasReplaced, accident == .lostDisk || accident == .olderDisk {
+            try work()
+            try passDelays()
+            round.trace.append("the operator wants the replaced records back")
+            try restore()
+        }
+        try requireKept(before, isUnchanged: true)
+        try work()
+        try passDelays()
+        try requireKept(before, isUnchanged: false)
+        try requireRestorable()
+    }
+
+    // MARK: Ordinary days
+
+    private func work() throws {
+        for _ in 0..<2 {
+            let store = try round.opened()
+            let partitions = try store.topics().flatMap(\.partitions) + [
+                store.openTopic("notes").partition(0)
+            ]
+            for _ in 0..<2 {
+                let value = RecordBytes("\(random.next()) " + String(repeating: "x", count: 200))
+                let record = NewRecord(value, key: LogPartition.keys[random.below(4)])
+                try store.transaction { transaction in
+                    for partition in partitions { try transaction.append([record], to: partition) }
+                }
+            }
+            try store.cursor(named: "d").commit(partitions[0].endOffset, in: partitions[0])
+            try store.runHousekeeping()
+            try obey { try round.opened().archiveNow() }
+        }
+    }
+
+    private func passDelays() throws {
+        for _ in 0..<3 {
+            round.clock.advance(milliseconds: StoreArchiveRound.delay)
+            try round.opened().runHousekeeping()
+            try obey { try round.opened().archiveNow() }
+        }
+    }
+
+    // MARK: Accidents
+
+    private func start(on state: DiskState) throws {
+        round.store = nil
+        round.disk = SimulatedDisk(state, clock: round.clock)
+        try round.open()
+    }
+
+    /// Then the store is started with less room on its disk.
+    private func emptyBucket(_ before: StoreContents) throws {
+        for (name, found) in before.partitions.sorted(by: { $0.key < $1.key }) {
+            excused[name] = try 0..<firstOnDisk(of: name)
+            // Nothing else could name them.
+            named.append((name, found.offsets))
+        }
+        for key in objects.keys { try objects.lose(key) }
+        round.localBytes = 0
+        try start(on: round.disk.state)
+    }
+
+    private func firstOnDisk(of partition: String) throws -> Int64 {
+        try round.opened().runHousekeeping()
+        let names = try round.disk.list("/store/" + partition).filter { $0.hasSuffix(".log") }
+        return names.compactMap { Int64($0.dropLast(4)) }.min() ?? 0
+    }
+
+    /// Removes one of the objects that a restore reads, or flips a bit in it.
+    private func loseObject(isDiskLost: Bool) throws {
+        objects.readKeys = []
+        _ = try round.restoredCopy()
+        let kind = Self.objectKinds[Int(round.seed / 5 % UInt64(Self.objectKinds.count))]
+        let candidates = objects.keys.filter { objects.readKeys.contains($0) && $0.contains(kind) }
+        if candidates.isEmpty { return }
+        let key = candidates[random.below(candidates.count)]
+        if let (name, offsets) = try objects.records(in: key) {
+            // A transaction goes with its marker, which follows its record.
+            let end = try isDiskLost ? .max : firstOnDisk(of: name)
+            if offsets.lowerBound < end {
+                excused[name] = offsets.lowerBound - 1..<min(offsets.upperBound, end)
+            }
+        }
+        let isRemoved = random.chance(2)
+        round.trace.append("\(key) is \(isRemoved ? "lost" : "damaged")")
+        if isRemoved { try objects.lose(key) } else { try objects.damage(key) }
+        if isDiskLost { return }
+        round.localBytes = 0
+        try start(on: round.disk.state)
+    }
+
+    // MARK: Advice
+
+    /// Repeats a call until it succeeds, and follows the advice of each error.
+    private func obey(_ call: () throws -> Void) throws {
+        for _ in 0..<12 {
+            do { return try call() } catch let error as LogStoreError {
+                try follow(error.description, depth: 0)
+            }
+        }
+        throw Violation("the advice leads nowhere")
+    }
+
+    private func follow(_ message: String, depth: Int) throws {
+        let offered = Remedy.allCases.filter { message.contains($0.rawValue) }
+        try require(!offered.isEmpty && depth < 12, "there is no way out of: \(message)")
+        let remedy = offered[random.below(offered.count)]
+        round.trace.append("\(message) -> \(remedy)")
+        do {
+            switch remedy {
+            case .restore: try restore()
+            case .takeOver:
+                hasReplaced = true
+                try round.opened().takeOverArchive()
+            case .deleteRecords:
+                let words = message.split { " :()".contains($0) }
+                for partition in try round.opened().topics().flatMap(\.partitions)
+                where partition.name == words[0] {
+                    try partition.deleteRecords(before: words.last.flatMap { Int64($0) } ?? 0)
+                }
+            }
+        } catch let error as LogStoreError {
+            try follow(error.description, depth: depth + 1)
+        }
+    }
+
+    /// Replaces the store with one from the archive.
+    private func restore() throws {
+        let disk = SimulatedDisk(DiskState(), clock: round.clock)
+        try LogStore.restore(from: settings, to: "/store", world: round.world(disk))
+        hasReplaced = false
+        try start(on: disk.state)
+    }
+
+    // MARK: Reading everything
+
+    /// - Parameter isUnchanged: nothing has been written since, so ends and cursors are the same too.
+    private func requireKept(_ before: StoreContents, isUnchanged: Bool) throws {
+        var contents: StoreContents?
+        try obey { contents = try StoreContents(round.opened()) }
+        for (name, old) in before.partitions.sorted(by: { $0.key < $1.key }) {
+            guard let new = contents?.partitions[name] else { throw Violation("\(name) is gone") }
+            try require(new.settings == old.settings, "\(name) has other settings")
+            let end = old.offsets.upperBound
+            try require(new.offsets.upperBound >= end, "\(name) uses its offsets again")
+            if isUnchanged { try requireCursors(of: name, old, new) }
+            var wanted = old.records
+            if old.settings.cleanup != .delete {
+                wanted = LogPartition.keys.compactMap { key in
+                    (old.records + new.records.filter { $0.offset >= end }).last { $0.key == key }
+                }.filter { $0.value != nil }
+            } else {
+                let added = new.records.filter { $0.offset < end && !old.records.contains($0) }
+                try require(added.isEmpty, "\(name) has gained \(added.map(\.offset))")
+            }
+            let start = old.settings.retentionBytes == nil ? 0 : new.offsets.lowerBound
+            for record in wanted where record.offset >= start && !new.records.contains(record) {
+                let offset = record.offset
+                try require(excused[name]?.contains(offset) == true, "\(name) has lost \(offset)")
+                try require(
+                    named.contains { $0.partition == name && $0.offsets.contains(offset) },
+                    "nothing has said that \(name) has lost \(offset)")
+            }
+        }
+    }
+
+    private func requireCursors(
+        of name: String, _ old: StoreContents.Partition, _ new: StoreContents.Partition
+    ) throws {
+        let mayRepeat = !named.isEmpty
+        let isBehind = new.cursors.allSatisfy {
+            $0.value <= max(old.cursors[$0.key] ?? 0, new.offsets.lowerBound)
+        }
+        try require(
+            mayRepeat ? isBehind : new.cursors == old.cursors,
+            "the cursors of \(name) are at \(new.cursors), not \(old.cursors)")
+    }
+
+    private func requireRestorable() throws {
+        let (live, copy) = (try round.opened(), try round.restoredCopy())
+        let (found, expected) = (try round.moment(of: copy), try round.moment(of: live))
+        try require(found == expected, "a restore gives \(found), not \(expected)")
+        let problem = live.archiveStatus?.problem
+        try require(problem == nil, "the store still says: \(problem ?? "")")
+    }
+}
