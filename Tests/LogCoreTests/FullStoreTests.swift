@@ -211,7 +211,9 @@ struct FullStoreTests {
     func overtaken() throws {
         let topic = try rig.open().createTopic("t", partitions: 2)
         let records = [NewRecord(value, key: "k"), NewRecord(value)]
-        func append() throws { try topic.append(records) { record, _ in record.key == nil ? 1 : 0 } }
+        func append() throws {
+            try topic.append(records) { record, _ in record.key == nil ? 1 : 0 }
+        }
         rig.disk.fill(afterWrites: 1)
         try append()
         #expect(storeError(append)?.isStorageFull == true)

@@ -231,7 +231,8 @@ extension LogStore {
         "/" + absolute(path).split(separator: "/").filter { $0 != "." }.joined(separator: "/")
     }
 
-    private static func refusalToLose(_ target: BackupDirectory, _ reason: String) -> LogStoreError {
+    private static func refusalToLose(_ target: BackupDirectory, _ reason: String) -> LogStoreError
+    {
         refusal(
             target.path,
             "the backup there would lose records, because \(reason): restore that backup, or back up "

@@ -76,9 +76,10 @@ final class StoreOperator {
     private func work() throws {
         for _ in 0..<2 {
             let store = try round.opened()
-            let partitions = try store.topics().flatMap(\.partitions) + [
-                store.openTopic("notes").partition(0)
-            ]
+            let partitions =
+                try store.topics().flatMap(\.partitions) + [
+                    store.openTopic("notes").partition(0)
+                ]
             for _ in 0..<2 {
                 let value = RecordBytes("\(random.next()) " + String(repeating: "x", count: 200))
                 let record = NewRecord(value, key: LogPartition.keys[random.below(4)])
