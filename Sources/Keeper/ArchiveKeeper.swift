@@ -64,7 +64,7 @@ package final class ArchiveKeeper: Sendable {
             let commands = parts.value.commands ?? ArchiveCommands(context, in: scope)
             parts.value.commands = commands
             switch command {
-            case .describe: break
+            case .describe, .listCatalogs: answer(description)
             case .resume: commands.resume(answer)
             case .planRestore: commands.planRestore(of: request.folder, answer)
             case .restore: commands.restore(request, answer)

@@ -2,6 +2,7 @@ internal import ApusCoordinatorShards
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
@@ -11,6 +12,7 @@ internal import ApusWireProtocol
 /// - Reading offsets gives the groups of one partition of `__consumer_offsets`, a page at a time.
 /// - Restoring offsets leaves those alone that the group has committed meanwhile.
 /// - Aborting ends the open transactions of the lost cluster's producers, which no coordinator knows.
+/// - Describing logs gives where each ends, and can identify one of its batches.
 struct KeeperTaskHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
     /// A page ends with the group that brings it to this many offsets.
@@ -33,8 +35,41 @@ struct KeeperTaskHandler: RequestHandler {
         case .readOffsets?: readOffsets(request, answer)
         case .restoreOffsets?: restoreOffsets(request, answer)
         case .abortTransactions?: abortTransactions(request, answer)
+        case .describeLogs?: answer(.with { $0.logs = request.logs.map(describe) })
         case nil: answer(.error(.invalidRequest))
         }
+    }
+
+    private func describe(_ wanted: KeeperTaskRequest.WantedLog) -> KeeperTaskResponse.DescribedLog
+    {
+        var result = KeeperTaskResponse.DescribedLog()
+        result.errorCode = ErrorCode.notLeaderOrFollower.rawValue
+        let cluster = view.now
+        guard let name = cluster.image.topic(wanted.topicId)?.name,
+            let partition = try? cluster.partition(name, wanted.partition)
+        else { return result }
+        let generation = partition.generation
+        // A log that has yet to install its archive has no high watermark.
+        guard partition.highWatermark(leadingIn: generation) != nil,
+            let log = partition.log(leadingIn: generation)
+        else { return result }
+        do throws(LogError) {
+            // In this order, so that the end includes the marker of every transaction that has ended.
+            let open = try log.producerStates.map(\.transactionStart).filter { $0 != .none }.min()
+            let end = try log.logEndOffset
+            (result.stableOffset, result.endOffset) = ((open ?? end).rawValue, end.rawValue)
+            let offset = Offset(wanted.offset)
+            if try offset >= log.logStartOffset, offset < end {
+                try log.read(from: offset, maxBytes: 1, minOneBatch: true).forEachHeader {
+                    result.fingerprint = $0.fingerprint
+                    return false
+                }
+            }
+            result.errorCode = ErrorCode.noError.rawValue
+        } catch {
+            result.errorCode = Refusal(error).code.rawValue
+        }
+        return result
     }
 
     private func readOffsets(_ request: KeeperTaskRequest, _ answer: @escaping Answer) {

@@ -27,6 +27,8 @@ package struct AlterArchiveFolderRequest: RequestMessage {
     package var sweptArchives: [UUID128] = []
     /// Metadata records of a catalog. A topic's records come together, and alone.
     package var records: [RestoredRecord] = []
+    /// The restore is a drill, which never writes to the folder.
+    package var isDrill: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -44,7 +46,13 @@ package struct AlterArchiveFolderRequest: RequestMessage {
         nextProducerId = try reader.readInt64()
         sweptArchives = try reader.readUUIDs(compact: true)
         records = try reader.readArray(of: RestoredRecord.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: isDrill = try reader.readBool()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -59,7 +67,13 @@ package struct AlterArchiveFolderRequest: RequestMessage {
         writer.write(nextProducerId)
         writer.write(ids: sweptArchives, compact: true)
         writer.write(array: records, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if isDrill {
+            var field = ByteWriter(capacity: 64)
+            field.write(isDrill)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package struct RestoredRecord: WireMessage {

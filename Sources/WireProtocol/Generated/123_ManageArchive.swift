@@ -17,6 +17,19 @@ package struct ManageArchiveRequest: RequestMessage {
     package var folder: String?
     /// A restore that takes longer goes on, and the same request waits for it again.
     package var timeoutMs: Int32 = 0
+    /// The catalog to restore; -1 for the newest.
+    package var catalogNumber: Int64 = -1
+    /// The restore only reads the folder, so the cluster that owns it goes on archiving.
+    package var isDrill: Bool = false
+    /// Topics whose retention would delete restored records at once get unlimited retention.
+    package var keepsExpired: Bool = false
+    /// Groups get the catalog's offsets, even if what they produced up to there may be lost.
+    package var keepsOffsets: Bool = false
+    /// A resume gives up the records that only the other cluster has.
+    package var discardsOther: Bool = false
+    /// `timeoutMs` also applies to a plan and to a resume. Otherwise they respond when they are
+    /// done.
+    package var isPolling: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -26,14 +39,56 @@ package struct ManageArchiveRequest: RequestMessage {
         command = try reader.readInt8()
         folder = try reader.readString(nullable: true, compact: true)
         timeoutMs = try reader.readInt32()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: catalogNumber = try reader.readInt64()
+            case 1: isDrill = try reader.readBool()
+            case 2: keepsExpired = try reader.readBool()
+            case 3: keepsOffsets = try reader.readBool()
+            case 4: discardsOther = try reader.readBool()
+            case 5: isPolling = try reader.readBool()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(command)
         writer.write(string: folder, nullable: true, compact: true)
         writer.write(timeoutMs)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if catalogNumber != -1 {
+            var field = ByteWriter(capacity: 64)
+            field.write(catalogNumber)
+            tags.add(0, field.finish())
+        }
+        if isDrill {
+            var field = ByteWriter(capacity: 64)
+            field.write(isDrill)
+            tags.add(1, field.finish())
+        }
+        if keepsExpired {
+            var field = ByteWriter(capacity: 64)
+            field.write(keepsExpired)
+            tags.add(2, field.finish())
+        }
+        if keepsOffsets {
+            var field = ByteWriter(capacity: 64)
+            field.write(keepsOffsets)
+            tags.add(3, field.finish())
+        }
+        if discardsOther {
+            var field = ByteWriter(capacity: 64)
+            field.write(discardsOther)
+            tags.add(4, field.finish())
+        }
+        if isPolling {
+            var field = ByteWriter(capacity: 64)
+            field.write(isPolling)
+            tags.add(5, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 }
 
@@ -48,7 +103,7 @@ package struct ManageArchiveResponse: ResponseMessage {
     package var errorMessage: String?
     package var location: String = ""
     package var folder: String = ""
-    /// `unused`, `founding`, `active`, `halted` or `restoring`.
+    /// `unused`, `founding`, `active`, `halted`, `restoring` or `drill`.
     package var state: String = ""
     package var catalogNumber: Int64 = 0
     /// When the catalog of a restore was written.
@@ -58,6 +113,14 @@ package struct ManageArchiveResponse: ResponseMessage {
     package var warnings: [String] = []
     /// The partitions that this broker leads, or those of a restore.
     package var topics: [Topic] = []
+    /// The catalogs of a folder, in ascending order.
+    package var catalogs: [Catalog] = []
+    /// The restore is a drill. A broker that knows no drills does not set it.
+    package var isDrill: Bool = false
+    /// An `ArchiveAdvice`: what the message of a refusal advises.
+    package var advice: Int8 = 0
+    /// The offsets that a restore's catalog has, and the bucket has lost.
+    package var lostRanges: [LostRange] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -75,7 +138,18 @@ package struct ManageArchiveResponse: ResponseMessage {
         groupCount = try reader.readInt32()
         warnings = try reader.readStrings(compact: true)
         topics = try reader.readArray(of: Topic.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: catalogs = try reader.readArray(
+                of: Catalog.self, compact: true, version: version)
+            case 1: isDrill = try reader.readBool()
+            case 2: advice = try reader.readInt8()
+            case 3: lostRanges = try reader.readArray(
+                of: LostRange.self, compact: true, version: version)
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -90,7 +164,28 @@ package struct ManageArchiveResponse: ResponseMessage {
         writer.write(groupCount)
         writer.write(strings: warnings, compact: true)
         writer.write(array: topics, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if !catalogs.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: catalogs, compact: true, version: version)
+            tags.add(0, field.finish())
+        }
+        if isDrill {
+            var field = ByteWriter(capacity: 64)
+            field.write(isDrill)
+            tags.add(1, field.finish())
+        }
+        if advice != 0 {
+            var field = ByteWriter(capacity: 64)
+            field.write(advice)
+            tags.add(2, field.finish())
+        }
+        if !lostRanges.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: lostRanges, compact: true, version: version)
+            tags.add(3, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
@@ -145,6 +240,52 @@ package struct ManageArchiveResponse: ResponseMessage {
             writer.write(size)
             writer.write(waitingBytes)
             writer.write(waitingMs)
+            writer.write(taggedFields: unknownTaggedFields)
+        }
+    }
+
+    package struct Catalog: WireMessage {
+        package var number: Int64 = 0
+        package var timeMs: Int64 = 0
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            number = try reader.readInt64()
+            timeMs = try reader.readInt64()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(number)
+            writer.write(timeMs)
+            writer.write(taggedFields: unknownTaggedFields)
+        }
+    }
+
+    package struct LostRange: WireMessage {
+        package var topic: String = ""
+        package var partition: Int32 = 0
+        package var startOffset: Int64 = 0
+        package var endOffset: Int64 = 0
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            topic = try reader.readString(compact: true)
+            partition = try reader.readInt32()
+            startOffset = try reader.readInt64()
+            endOffset = try reader.readInt64()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(string: topic, compact: true)
+            writer.write(partition)
+            writer.write(startOffset)
+            writer.write(endOffset)
             writer.write(taggedFields: unknownTaggedFields)
         }
     }

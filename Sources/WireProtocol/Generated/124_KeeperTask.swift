@@ -20,6 +20,8 @@ package struct KeeperTaskRequest: RequestMessage {
     package var offsets: [RestoredOffset] = []
     /// Open transactions of producers with lower ids are aborted.
     package var producerIdLimit: Int64 = 0
+    /// The logs to describe. They have the same leader as the partition above.
+    package var logs: [WantedLog] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -32,7 +34,14 @@ package struct KeeperTaskRequest: RequestMessage {
         group = try reader.readString(nullable: true, compact: true)
         offsets = try reader.readArray(of: RestoredOffset.self, compact: true, version: version)
         producerIdLimit = try reader.readInt64()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: logs = try reader.readArray(
+                of: WantedLog.self, compact: true, version: version)
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -42,7 +51,13 @@ package struct KeeperTaskRequest: RequestMessage {
         writer.write(string: group, nullable: true, compact: true)
         writer.write(array: offsets, compact: true, version: version)
         writer.write(producerIdLimit)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if !logs.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: logs, compact: true, version: version)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package struct RestoredOffset: WireMessage {
@@ -70,6 +85,30 @@ package struct KeeperTaskRequest: RequestMessage {
             writer.write(taggedFields: unknownTaggedFields)
         }
     }
+
+    package struct WantedLog: WireMessage {
+        package var topicId: UUID128 = .zero
+        package var partition: Int32 = 0
+        /// The offset whose batch is identified; -1 for none.
+        package var offset: Int64 = -1
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            topicId = try reader.readUUID()
+            partition = try reader.readInt32()
+            offset = try reader.readInt64()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(topicId)
+            writer.write(partition)
+            writer.write(offset)
+            writer.write(taggedFields: unknownTaggedFields)
+        }
+    }
 }
 
 /// Asks the leader of one partition to do its part of a catalog or a restore. Only Apus knows it.
@@ -83,6 +122,8 @@ package struct KeeperTaskResponse: ResponseMessage {
     /// Further groups follow the last one.
     package var hasMore: Bool = false
     package var groups: [Group] = []
+    /// One for each wanted log, in the request's order.
+    package var logs: [DescribedLog] = []
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -93,7 +134,14 @@ package struct KeeperTaskResponse: ResponseMessage {
         errorCode = try reader.readInt16()
         hasMore = try reader.readBool()
         groups = try reader.readArray(of: Group.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: logs = try reader.readArray(
+                of: DescribedLog.self, compact: true, version: version)
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -101,7 +149,13 @@ package struct KeeperTaskResponse: ResponseMessage {
         writer.write(errorCode)
         writer.write(hasMore)
         writer.write(array: groups, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if !logs.isEmpty {
+            var field = ByteWriter(capacity: 64)
+            field.write(array: logs, compact: true, version: version)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
@@ -151,6 +205,38 @@ package struct KeeperTaskResponse: ResponseMessage {
             writer.write(offset)
             writer.write(string: metadata, compact: true)
             writer.write(taggedFields: unknownTaggedFields)
+        }
+    }
+
+    package struct DescribedLog: WireMessage {
+        package var errorCode: Int16 = 0
+        package var endOffset: Int64 = 0
+        /// Where the oldest open transaction begins; `endOffset` without one.
+        package var stableOffset: Int64 = 0
+        /// Identifies the batch at the wanted offset; -1 if the disk does not have it.
+        package var fingerprint: Int64 = -1
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            errorCode = try reader.readInt16()
+            endOffset = try reader.readInt64()
+            stableOffset = try reader.readInt64()
+            fingerprint = try reader.readInt64()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(errorCode)
+            writer.write(endOffset)
+            writer.write(stableOffset)
+            writer.write(fingerprint)
+            writer.write(taggedFields: unknownTaggedFields)
+        }
+
+        package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {
+            visit(errorCode)
         }
     }
 }

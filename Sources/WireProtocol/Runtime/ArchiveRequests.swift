@@ -24,6 +24,16 @@ package enum ArchiveCommand: Int8, Sendable {
     /// Says what `restore` would do.
     case planRestore
     case restore
+    case listCatalogs
+}
+
+/// What the message of a refused ManageArchive request tells the operator to do.
+package enum ArchiveAdvice: Int8, Sendable {
+    case nothing
+    /// Keep the log directories, start the brokers on empty ones, and restore.
+    case restoreOnEmptyDisks
+    /// The cluster and its folder each have records that the other lacks, so the operator has to choose.
+    case chooseHistory
 }
 
 /// What a KeeperTask request does.
@@ -31,6 +41,7 @@ package enum KeeperTask: Int8, Sendable {
     case readOffsets
     case restoreOffsets
     case abortTransactions
+    case describeLogs
 }
 
 extension ManageArchiveResponse: RefusableResponse {}

@@ -18,6 +18,8 @@ package struct ArchiveFolderRecord: MetadataRecordBody {
     package var firstCatalog: Int64 = 0
     package var note: String = ""
     package var restoredProducerIds: Int64 = 0
+    /// The cluster was restored as a drill, and never writes to the folder.
+    package var isDrill: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -32,7 +34,13 @@ package struct ArchiveFolderRecord: MetadataRecordBody {
         firstCatalog = try reader.readInt64()
         note = try reader.readString(compact: true)
         restoredProducerIds = try reader.readInt64()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: isDrill = try reader.readBool()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -44,6 +52,12 @@ package struct ArchiveFolderRecord: MetadataRecordBody {
         writer.write(firstCatalog)
         writer.write(string: note, compact: true)
         writer.write(restoredProducerIds)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if isDrill {
+            var field = ByteWriter(capacity: 64)
+            field.write(isDrill)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 }

@@ -13,6 +13,12 @@ package struct TopicArchiveRecord: MetadataRecordBody {
     package var topicId: UUID128 = .zero
     /// Zero if the topic is no longer tiered.
     package var archiveId: UUID128 = .zero
+    /// In a catalog, the topic's retention, from whichever setting it came; -2 if it is not known.
+    package var retentionMs: Int64 = -2
+    package var retentionBytes: Int64 = -2
+    /// In a catalog, the archive has all that was produced to the topic before the groups' offsets
+    /// were read.
+    package var coversGroups: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -21,12 +27,36 @@ package struct TopicArchiveRecord: MetadataRecordBody {
         try reader.check(version, in: Self.versions)
         topicId = try reader.readUUID()
         archiveId = try reader.readUUID()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: retentionMs = try reader.readInt64()
+            case 1: retentionBytes = try reader.readInt64()
+            case 2: coversGroups = try reader.readBool()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(topicId)
         writer.write(archiveId)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if retentionMs != -2 {
+            var field = ByteWriter(capacity: 64)
+            field.write(retentionMs)
+            tags.add(0, field.finish())
+        }
+        if retentionBytes != -2 {
+            var field = ByteWriter(capacity: 64)
+            field.write(retentionBytes)
+            tags.add(1, field.finish())
+        }
+        if coversGroups {
+            var field = ByteWriter(capacity: 64)
+            field.write(coversGroups)
+            tags.add(2, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 }
