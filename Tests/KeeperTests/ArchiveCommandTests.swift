@@ -1,75 +1,10 @@
 import ApusBrokerHarness
-import ApusPrimitives
-import ApusTestSupport
-import Foundation
 import Testing
 
 @testable import apus
 
 @Suite("apus archive")
 struct ArchiveCommandTests {
-    /// A directory that serves as a bucket.
-    private final class Bucket {
-        let path = "/tmp/apus-bucket-\(UUID128.random(PosixRandom()))"
-
-        init() throws { try PosixFileSystem().createDirectory(path) }
-        deinit { PosixFileSystem().removeTree(path) }
-
-        func broker() throws -> TestBroker {
-            try TestBroker([
-                "remote.storage.url=file://\(path)", "remote.storage.interval.ms=20",
-                "internal.remote.storage.append.interval.ms=20",
-                "internal.remote.storage.catalog.interval.ms=50",
-                "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-                "super.users=User:ANONYMOUS",
-            ])
-        }
-
-        func holds(_ text: String) -> Bool {
-            (FileManager.default.subpaths(atPath: path) ?? []).contains {
-                FileManager.default.contents(atPath: "\(path)/\($0)")?.range(of: Data(text.utf8))
-                    != nil
-            }
-        }
-    }
-
-    private struct Unexpected: Error { let text: String }
-
-    /// Returns both streams, with single spaces between words.
-    private func run(_ line: String, input: String = "", at broker: TestBroker) async -> (
-        code: ExitCode, text: String
-    ) {
-        let shell = Shell(
-            files: PosixFileSystem(), input: Input(.memory([Bytes(input)])),
-            output: Output(.memory),
-            errors: Output(.memory), workingDirectory: "/")
-        let words = "\(line) -b \(broker.address) --timeout 10m".split(separator: " ").map(
-            String.init)
-        let code = await Apus.run(words, shell)
-        let text = (shell.output.contents.text ?? "") + (shell.errors.contents.text ?? "")
-        return (code, text.split(separator: " ").joined(separator: " "))
-    }
-
-    private func expect(
-        _ line: String, input: String = "", at broker: TestBroker, _ code: ExitCode = .success,
-        says words: String...
-    ) async throws {
-        let outcome = await run(line, input: input, at: broker)
-        guard outcome.code == code, words.allSatisfy({ outcome.text.contains($0) }) else {
-            throw Unexpected(text: "\(line): \(outcome)")
-        }
-    }
-
-    private func wait(for line: String, at broker: TestBroker, toSay words: String...) async throws
-    {
-        let deadline = Date(timeIntervalSinceNow: Double(HangDeadline.seconds))
-        while true {
-            let text = await run(line, at: broker).text
-            if words.allSatisfy({ text.contains($0) }) { return }
-            if Date() > deadline { throw Unexpected(text: "\(line): \(text)") }
-        }
-    }
-
     private func fill(_ broker: TestBroker) async throws {
         try await expect(
             "topic create orders --partitions 1 --config retention.ms=987654321", at: broker)
@@ -88,7 +23,7 @@ struct ArchiveCommandTests {
 
     @Test("a new cluster takes the folder over, which halts the old one until it is resumed")
     func takeover() async throws {
-        let bucket = try Bucket()
+        let bucket = try TestBucket()
         let (old, new) = (try bucket.broker(), try bucket.broker())
         try await expect("archive status", at: new, says: "is unused")
         try await expect(
@@ -96,7 +31,9 @@ struct ArchiveCommandTests {
         try await fill(old)
         try await wait(for: "archive restore", at: new, toSay: "groups 1", "orders 1 3 ")
         #expect(!bucket.holds("swordfish") && !bucket.holds("keyholder") && bucket.holds("billing"))
-        try await expect("archive restore --execute", at: old, .failed, says: "has orders, prices")
+        try await expect(
+            "archive restore --execute", at: old, .failed, says: "has orders, prices",
+            "empty log directories")
         try await expect(
             "archive restore --folder ../x", at: new, .failed, says: "no catalog in folder")
         try await expect(
@@ -117,8 +54,11 @@ struct ArchiveCommandTests {
         try await wait(for: "cluster", at: old, toSay: "the archive is halted")
         try await expect("archive status", at: old, .failed, says: "halted", "apus archive resume")
         try await expect("archive resume", at: new, says: "is not halted")
+        try await wait(
+            for: "archive restore --drill", at: try bucket.broker(), toSay: "orders 1 4 ")
         new.stop()
-        try await expect("archive resume", at: old, says: "has resumed")
+        try await expect("archive resume", at: old, .failed, says: "records of orders-0")
+        try await expect("archive resume --discard-other", at: old, says: "has resumed")
         try await wait(for: "archive status", at: old, toSay: "active")
     }
 
