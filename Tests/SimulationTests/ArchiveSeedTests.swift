@@ -5,7 +5,7 @@ import Testing
 struct ArchiveSeedTests {
     @Test("the archive stays whole through each event", arguments: ArchiveSeed.Event.allCases)
     func legal(event: ArchiveSeed.Event) throws {
-        #expect(try ArchiveSeed(seed: 1, event: event).run().batches > 0)
+        #expect(try ArchiveSeed(seed: 1, event: event, hasOperator: false).run().batches > 0)
     }
 
     @Test("a seed replays exactly")
@@ -31,7 +31,7 @@ struct ArchiveSeedTests {
         let symptom = try #require(Self.symptoms[sabotage])
         let event: ArchiveSeed.Event = sabotage == .shortRestore ? .restore : .nothing
         searchSeeds(for: sabotage, from: 1, limit: 200, symptoms: [symptom]) {
-            try ArchiveSeed(seed: $0, sabotage: $1, event: event).run()
+            try ArchiveSeed(seed: $0, sabotage: $1, event: event, hasOperator: false).run()
         }
     }
 }

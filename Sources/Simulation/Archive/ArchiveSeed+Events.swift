@@ -24,7 +24,7 @@ extension ArchiveSeed {
         }
     }
 
-    private func deleteTopic(_ id: TopicID) throws(Violation) {
+    func deleteTopic(_ id: TopicID) throws(Violation) {
         var request = DeleteTopicsRequest()
         (request.topics, request.timeoutMs) = ([.with { ($0.name, $0.topicId) = (nil, id) }], 5000)
         try insist(on: request, version: 6) { _ in scene.nodes.image?.topic(id) == nil }
@@ -33,8 +33,8 @@ extension ArchiveSeed {
     private func manage(_ command: ArchiveCommand, folder: String? = nil, until isDone: () -> Bool)
         throws(Violation)
     {
-        var request = ManageArchiveRequest()
-        (request.command, request.folder, request.timeoutMs) = (command.rawValue, folder, 2000)
+        var request = ManageArchiveRequest(command)
+        request.folder = folder
         try insist(on: request, version: 0) { $0.errorCode == 0 && isDone() }
     }
 
@@ -78,19 +78,11 @@ extension ArchiveSeed {
         let settings = scene.nodes.image?.configuration(of: ConfigResource(.topic, Self.topic))
         clients?.stop()
         ledger.loseCluster()
-        // A formatted cluster has the id of the lost one.
-        let isFormatted = random.chance(2)
-        scene.replaceDisks(with: formatted.map { isFormatted ? $0 : DiskState() })
+        scene.replaceDisks(with: newDisks())
         try startNodes()
         let isUsed = random.chance(3)
         if isUsed { try useEmptyCluster() }
-        if random.chance(2) {
-            later(Int64(random.below(300))) { seed in
-                seed.restart(
-                    [seed.scene.nodes[seed.random.below(seed.scene.nodes.count)]], after: 200
-                ) { $0.kill() }
-            }
-        }
+        if random.chance(2) { killSoon() }
         try manage(.restore, folder: isUsed ? folder : nil) {
             scene.nodes.image?.archiveFolder?.state == .active
         }
@@ -105,6 +97,20 @@ extension ArchiveSeed {
                 ? nil : "all nodes know the topic"
         }
         startClients(ledger)
+    }
+
+    /// Empty ones, or formatted ones, which give a cluster the id of the lost one.
+    func newDisks() -> [DiskState] {
+        let isFormatted = random.chance(2)
+        return formatted.map { isFormatted ? $0 : DiskState() }
+    }
+
+    /// Some node is killed in the middle of the next command, and comes back.
+    func killSoon() {
+        later(Int64(random.below(300))) { seed in
+            let node = seed.scene.nodes[seed.random.below(seed.scene.nodes.count)]
+            seed.restart([node], after: 200) { $0.kill() }
+        }
     }
 
     /// Clients come too early: the brokers take producer ids, and a tiered topic founds a folder.

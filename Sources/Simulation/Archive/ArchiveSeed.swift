@@ -6,7 +6,8 @@ internal import ApusWireProtocol
 /// A run of a cluster with a tiered topic and a faulty bucket, from one number. Pieces, pages and segments are tiny.
 ///
 /// Phases: the nodes start, and the topic is created; clients work while things go wrong; one `Event` happens,
-/// and things go wrong again; the faults end, and `ArchiveSeed+Audit.swift` requires that all comes to rest.
+/// and things go wrong again; the faults end, and `ArchiveSeed+Audit.swift` requires that all comes to rest;
+/// an operator meets the accident of one `OperatorStory`.
 ///
 /// Every fifth seed has a single node. Half of the seeds are *lossy*: they add unclean elections, wiped replicas
 /// and power cuts without flushes, so that only what is archived is safe.
@@ -34,10 +35,12 @@ package final class ArchiveSeed: NodesSeed {
     let replicationFactor: Int
     let segmentBytes: Int
     let event: Event
+    /// nil if the run ends with the audit.
+    private let story: OperatorStory?
     let asker: ClusterLink
     /// The disks before the first start.
     let formatted: [DiskState]
-    private let retention: ArchiveLedger.Retention
+    let retention: ArchiveLedger.Retention
     private let deletes: Bool
     var clients: ArchiveClients?
     var dropped: [(archive: UUID128, time: Timestamp)] = []
@@ -48,9 +51,10 @@ package final class ArchiveSeed: NodesSeed {
 
     /// - Parameters:
     ///   - event: in place of the one that the seed chooses.
+    ///   - hasOperator: false ends the run with the audit.
     ///   - trace: gets a line for each thing that happens, with its time.
     package init(
-        seed: UInt64, sabotage: Sabotage = .none, event: Event? = nil,
+        seed: UInt64, sabotage: Sabotage = .none, event: Event? = nil, hasOperator: Bool = true,
         trace: (@Sendable (String) -> Void)? = nil
     ) throws(Violation) {
         var random = SeededRandom(seed: seed)
@@ -58,6 +62,7 @@ package final class ArchiveSeed: NodesSeed {
         let (count, delay, session) = (seed % 5 == 0 ? 1 : 3, pick(1000, 2000), pick(1000, 2000))
         let drawn = pick(Event.nothing, .nothing, .renewal, .restore, .restore, .rival)
         self.event = event ?? drawn
+        story = hasOperator ? OperatorStory(seed: seed) : nil
         (isLossy, flushes, deletes) = (pick(true, false), pick(true, false), pick(true, false))
         (usualPercent, segmentBytes) = (pick(0, 2, 10), pick(1000, 2500))
         replicationFactor = min(pick(2, 3), count)
@@ -113,6 +118,9 @@ package final class ArchiveSeed: NodesSeed {
             try suffer()
         }
         let batches = try audit()
+        if let story {
+            do throws(Violation) { try playStory(story) } catch { throw error.during("\(story)") }
+        }
         return BrokerSeed.Outcome(of: scene, since: start, batches: batches)
     }
 
@@ -123,6 +131,12 @@ package final class ArchiveSeed: NodesSeed {
 
     /// Starts the nodes, and the clients of a new topic.
     func begin() throws(Violation) {
+        try startCluster()
+        try createTopic()
+        watchDisks()
+    }
+
+    func startCluster() throws(Violation) {
         scene.whenMetadataChanges = { [unowned self] in clients?.ledger.note($0) }
         // A head may change while all nodes that are left are stopping.
         scene.afterEachStep = { [unowned self] in
@@ -139,8 +153,6 @@ package final class ArchiveSeed: NodesSeed {
         }
         scene.onLoop { [asker] in asker.start() }
         try startNodes()
-        try createTopic()
-        watchDisks()
     }
 
     func startNodes() throws(Violation) {
@@ -151,7 +163,8 @@ package final class ArchiveSeed: NodesSeed {
     }
 
     private func watchDisks() {
-        clients?.ledger.checkLocalStarts()
+        guard let clients else { return }
+        clients.ledger.checkLocalStarts()
         later(100) { $0.watchDisks() }
     }
 

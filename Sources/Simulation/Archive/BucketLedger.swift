@@ -6,7 +6,8 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// Watches every write and deletion in the bucket. It requires:
-/// - no key is written twice, except `identity`, which two keepers may write with the same bytes;
+/// - no key is written twice, except `identity`, which two keepers may write with the same bytes, and what an
+///   accident has harmed;
 /// - no object is deleted that a head needs, or a catalog that has been the newest within the delay;
 /// - no process piles up calls while the store is slow.
 ///
@@ -31,6 +32,10 @@ final class BucketLedger: @unchecked Sendable {
     /// By folder, all that were ever stored, in ascending order.
     private(set) var catalogs: [String: [StoredCatalog]] = [:]
     private(set) var writtenKeys: Set<String> = []
+    /// The keys of the objects that accidents have lost or damaged.
+    private var harmed: Set<String> = []
+    /// Those of them that have not been written again.
+    private var unmended: Set<String> = []
     private var needs: [Place: Set<String>] = [:]
     private let deleteDelay: Int64
     private let world: World
@@ -48,12 +53,44 @@ final class BucketLedger: @unchecked Sendable {
         bucket.whenDeleting = { [weak self] in self?.checkDeletion(of: $0) }
         weather.whenWriting = { [weak self, judge = scene.judge] key in
             let isNew = self?.writtenKeys.insert(key).inserted ?? true
-            judge.require(isNew || key.hasSuffix("/identity"), "\(key) is written twice")
+            let mayRepeat = key.hasSuffix("/identity") || self?.harmed.contains(key) == true
+            judge.require(isNew || mayRepeat, "\(key) is written twice")
         }
         weather.whenCalling = { [judge = scene.judge] host, open in
             judge.require(open <= Self.callLimit, "\(host) has \(open) calls to the bucket open")
         }
     }
+
+    // MARK: Accidents
+
+    func lose(_ key: String) {
+        noteHarm(to: key)
+        bucket.lose(key)
+    }
+
+    func damage(_ key: String, bit: Int) {
+        noteHarm(to: key)
+        bucket.flip(bit: bit, of: key)
+    }
+
+    private func noteHarm(to key: String) {
+        harmed.insert(key)
+        unmended.insert(key)
+    }
+
+    func isSound(_ key: String) -> Bool { bucket.objects[key] != nil && !unmended.contains(key) }
+
+    /// Those that the bucket has, in ascending order.
+    func soundCatalogs(in folder: String) -> [StoredCatalog] {
+        catalogs[folder]?.filter { isSound($0.key) } ?? []
+    }
+
+    /// Whether it is too young to be the base of a sweep.
+    func isFresh(_ catalog: StoredCatalog) -> Bool {
+        catalog.written.rawValue > scene.agenda.clock.wall().rawValue - deleteDelay
+    }
+
+    // MARK: Needs
 
     /// nil if its manifest or a page cannot be read.
     func neededKeys(of head: ArchiveHead, partition: Int, _ keys: ArchiveKeys) -> Set<String>? {
@@ -83,6 +120,7 @@ final class BucketLedger: @unchecked Sendable {
     }
 
     private func stored(_ key: String) {
+        unmended.remove(key)
         let folder = String(key.prefix { $0 != "/" })
         let keys = ArchiveKeys(folder: folder)
         guard let name = keys.catalogName(ofKey: key), let object = bucket.objects[key],
@@ -92,14 +130,16 @@ final class BucketLedger: @unchecked Sendable {
             let image = try? catalog.image()
         else { return scene.judge.accuse("\(key) cannot be read") }
         let needed = neededKeys(of: image, keys).flatMap {
-            $0.allSatisfy { bucket.objects[$0] != nil } ? $0 : nil
+            $0.allSatisfy { bucket.objects[$0] != nil || harmed.contains($0) } ? $0 : nil
         }
         catalogs[folder, default: []].append(
             StoredCatalog(
                 key: key, number: name.number, catalog: catalog, written: object.modified,
                 needed: needed))
         catalogs[folder]?.sort { $0.number < $1.number }
-        let isWhole = needed != nil || catalogs[folder]?.last?.key != key
+        // The heads that refer to a harmed manifest or page cannot be followed.
+        let isUnknown = unmended.contains { $0.hasSuffix(".manifest") || $0.hasSuffix(".page") }
+        let isWhole = needed != nil || isUnknown || catalogs[folder]?.last?.key != key
         scene.judge.require(isWhole, "\(key) needs objects that are missing")
     }
 

@@ -101,6 +101,7 @@ final class BucketLink: ObjectStore, @unchecked Sendable {
                 outage == .expiredCredentials ? .refused : .unavailable
             return finish(outage == .silent ? Self.timeout : delay, failure(kind, "is \(outage)"))
         }
+        guard bucket.exists else { return finish(delay, .failure(bucket.absence)) }
         let mishap =
             agenda.chance(percent: weather.percent)
             ? Mishap.allCases[agenda.choose(below: Mishap.allCases.count)] : nil

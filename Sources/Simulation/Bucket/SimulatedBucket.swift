@@ -13,6 +13,8 @@ package final class SimulatedBucket: ObjectStore, @unchecked Sendable {
 
     private let clock: any Clock
     private(set) var objects: [String: Object] = [:]
+    /// While it is false, processes are told that there is no such bucket.
+    var exists = true
     /// What was deleted lately, and when. A stale listing still has it.
     private var deleted: [(key: String, object: Object, time: Timestamp)] = []
     /// Called after an object is stored, and before one is deleted.
@@ -30,7 +32,25 @@ package final class SimulatedBucket: ObjectStore, @unchecked Sendable {
         objects.keys.filter { $0.utf8.starts(with: prefix.utf8) }.sorted()
     }
 
+    /// The error of S3's NoSuchBucket.
+    var absence: ObjectStoreError {
+        ObjectStoreError(
+            .refused, "the bucket of \(location) does not exist; create it, or check the URL")
+    }
+
+    /// The object vanishes, and no process has asked for that.
+    func lose(_ key: String) { objects[key] = nil }
+
+    /// - Parameter bit: is counted round the object as often as it takes.
+    func flip(bit: Int, of key: String) {
+        guard let object = objects[key] else { return }
+        var bytes = object.bytes.array
+        bytes[bit / 8 % bytes.count] ^= 1 << (bit % 8)
+        objects[key] = Object(bytes: Bytes(bytes), modified: object.modified)
+    }
+
     package func put(_ key: String, _ data: ObjectData, then: @escaping Completion<Void>) {
+        guard exists else { return then(.failure(absence)) }
         objects[key] = Object(bytes: data.bytes.detached, modified: clock.wall())
         whenStored(key)
         then(.success(()))

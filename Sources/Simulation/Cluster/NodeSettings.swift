@@ -14,7 +14,11 @@ struct NodeSettings {
     ///   - hosts: of all voters, which are numbered from 1 on.
     ///   - brokerHost: of a node that is a broker only.
     ///   - overrides: settings, `key=value`. With `controllerOnly`, a voter has no broker.
-    init(_ id: Int, hosts: [String], brokerHost: String? = nil, overrides: [String]) {
+    ///   - omitted: the name of a setting that is left at its default.
+    init(
+        _ id: Int, hosts: [String], brokerHost: String? = nil, overrides: [String],
+        omitted: String? = nil
+    ) {
         let host = brokerHost ?? hosts[id - 1]
         let roles =
             if brokerHost != nil {
@@ -32,7 +36,9 @@ struct NodeSettings {
                 "auto.create.topics.enable=false", "log.retention.ms=-1",
             ] + roles + overrides
         (self.id, self.host) = (id, host)
-        words = settings.flatMap { ["--override", $0] }
+        words = settings.filter { String($0.prefix { $0 != "=" }) != omitted }.flatMap {
+            ["--override", $0]
+        }
     }
 
     private var command: DaemonCommandLine {

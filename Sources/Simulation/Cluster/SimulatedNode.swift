@@ -314,6 +314,14 @@ final class SimulatedNode: @unchecked Sendable {
         trace?(.info, "moves to \(host)")
     }
 
+    /// Takes a line out of its file, from its next start on.
+    ///
+    /// - Parameter hosts: of all nodes, in the order of their ids.
+    func removeSetting(_ name: String, among hosts: [String]) throws(Violation) {
+        configuration = try NodeSettings(id, hosts: hosts, overrides: overrides, omitted: name)
+            .configuration()
+    }
+
     private func end(
         _ run: Run, _ thread: SimulatedThread?, _ survival: Survival = .processDeath
     ) {

@@ -1,0 +1,37 @@
+/// A step that a message of Apus asks the operator to take.
+enum Advice: Hashable {
+    case resume
+    case restore(folder: String?)
+    case deleteTopics
+    case createBucket
+    /// A command that the operator has not been taught.
+    case unknown(String)
+
+    private static let phrases: [(words: String, advice: Advice)] = [
+        ("delete the topics", .deleteTopics), ("does not exist; create it", .createBucket),
+    ]
+
+    /// The steps that the sentence names, in its order.
+    static func all(in sentence: String) -> [Advice] {
+        let words = sentence.split(separator: " ")
+        return words.indices.compactMap { place in
+            if words[place...].starts(with: ["apus", "archive"]) {
+                return Advice(command: words[(place + 2)...])
+            }
+            let rest = words[place...].prefix(6).joined(separator: " ")
+            return phrases.first { rest.hasPrefix($0.words) }?.advice
+        }
+    }
+
+    /// nil for a command that only shows something.
+    private init?(command: ArraySlice<Substring>) {
+        let words = command.flatMap { $0.split { "=,;.:()".contains($0) } }.map(String.init)
+        func value(of option: String) -> String? { words.drop { $0 != option }.dropFirst().first }
+        switch words.first {
+        case nil, "status": return nil
+        case "resume": self = .resume
+        case "restore": self = .restore(folder: value(of: "--folder"))
+        case let word?: self = .unknown(word)
+        }
+    }
+}
