@@ -7,7 +7,7 @@ replicas: 3
 # The first pods are also controllers: 1, 3 or 5. It cannot change after the installation.
 controllers: 3
 
-# Further lines of server.properties. They count over the chart's, but super.users and config.providers add to them.
+# Further lines of server.properties. They override the chart's, but super.users and config.providers add to them.
 settings: {}
 
 auth:
@@ -19,6 +19,22 @@ auth:
 tls:
   # A Secret with the keys tls-combined.pem (the certificate and its private key) and ca.crt. If empty, there is no TLS.
   secret: ""
+
+# The nodes' service account, by which a cloud can give them a role for their bucket.
+serviceAccount:
+  # Whether the chart creates it. Otherwise it must exist.
+  create: false
+  # If empty, it is the release's name when the chart creates it, and otherwise the namespace's default.
+  name: ""
+  # Of the one that the chart creates, such as eks.amazonaws.com/role-arn.
+  annotations: {}
+
+# Tiered storage. The bucket itself is remote.storage.url in settings.
+bucket:
+  # A Secret whose keys become variables of the nodes, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secret: ""
+  # Further variables by name, such as AWS_REGION or AWS_USE_FIPS_ENDPOINT.
+  variables: {}
 
 # gatewayd: a schema registry on port 8081, and records over HTTP on 8082.
 gateway:

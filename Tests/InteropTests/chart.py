@@ -188,6 +188,7 @@ class Trial:
     def steps(self) -> list:
         return [
             self.lint,
+            self.bucket,
             self.install,
             self.roll,
             self.evict,
@@ -250,6 +251,25 @@ class Trial:
         self.api.helm(
             "install", "bad", CHART, "--set", "replicas=2", refused_with="at least as many"
         )
+
+    def bucket(self) -> None:
+        """the nodes get the service account, the Secret and the variables for their bucket"""
+        values = {
+            "serviceAccount": {"create": True, "annotations": {"example.test/role": "archive"}},
+            "bucket": {"secret": "keys", "variables": {"AWS_USE_FIPS_ENDPOINT": True}},
+        }
+        arguments = [f"--set-json={name}={json.dumps(value)}" for name, value in values.items()]
+        self.api.helm("install", "tiered", CHART, *arguments, "-n", "other")
+        account = self.api.call("GET", "/api/v1/namespaces/other/serviceaccounts/tiered")
+        assert account["metadata"]["annotations"]["example.test/role"] == "archive", account
+        nodes = self.api.call("GET", "/apis/apps/v1/namespaces/other/statefulsets/tiered")
+        pod = nodes["spec"]["template"]["spec"]
+        [container] = pod["containers"]
+        assert pod["serviceAccountName"] == "tiered", pod
+        assert container["envFrom"] == [{"secretRef": {"name": "keys"}}], container
+        assert {"name": "AWS_USE_FIPS_ENDPOINT", "value": "true"} in container["env"], container
+        unused = "--set=serviceAccount.annotations.a=b"
+        self.api.helm("install", "bad", CHART, unused, refused_with="needs serviceAccount.create")
 
     def install(self):
         """pods wait for a late one without being ready or killed, then form a cluster with zones as racks"""

@@ -22,6 +22,12 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ .Values.auth.secret | default (printf "%s-logins" .Release.Name) }}
 {{- end }}
 
+{{/* Empty for the namespace's default. An upgrade with --reuse-values from an earlier chart has no such values. */}}
+{{- define "apus.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- $account.name | default (empty $account.create | ternary "" .Release.Name) }}
+{{- end }}
+
 {{/* server.properties. It does not depend on the number of replicas, so adding brokers restarts none. */}}
 {{- define "apus.properties" -}}
 {{- $protocol := include "apus.protocol" . }}

@@ -1,3 +1,4 @@
+{{- $bucket := .Values.bucket | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,6 +20,9 @@ spec:
         checksum/settings: {{ include "apus.properties" . | sha256sum }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
+      {{- with include "apus.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 120
@@ -64,6 +68,14 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - name: ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ .Values.zoneLabel }}']"}}
+            {{- range $name, $value := $bucket.variables }}
+            - name: {{ quote $name }}
+              value: {{ quote $value }}
+            {{- end }}
+          {{- with $bucket.secret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
           ports:
             - {name: client, containerPort: 9092}
             - {name: controller, containerPort: 9093}
