@@ -3,7 +3,7 @@ internal import ApusPrimitives
 /// Where objects are kept: the value of `remote.storage.url`.
 ///
 ///     s3://bucket/prefix?region=eu-west-1
-///     http://host:9000/bucket/prefix
+///     http://host:9000/bucket/prefix?addressing=virtual&sse=AES256
 ///     file:///var/archive
 package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
     /// The path is as it was written, without percent-decoding.
@@ -16,7 +16,7 @@ package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
         package let name: String
         /// Percent-decoded, without a slash at either end. It may be empty.
         package let prefix: String
-        package let region: String?
+        package let parameters: Parameters
     }
 
     package struct Endpoint: Sendable, Hashable {
@@ -36,7 +36,7 @@ package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
     package struct Invalid: Error, Sendable, Hashable, CustomStringConvertible {
         package let description: String
 
-        fileprivate init(_ description: String) { self.description = description }
+        init(_ description: String) { self.description = description }
     }
 
     /// Leaves room for the keys of an archive within S3's 1,024 bytes.
@@ -99,7 +99,7 @@ package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
         }
         return Bucket(
             endpoint: endpoint, name: String(name), prefix: prefix,
-            region: try region(in: text[path.endIndex...].dropFirst()))
+            parameters: try Parameters(text[path.endIndex...].dropFirst()))
     }
 
     private static func endpoint(_ text: Substring, usesTLS: Bool) throws(Invalid) -> Endpoint {
@@ -123,16 +123,7 @@ package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
         return Endpoint(usesTLS: usesTLS, host: host.lowercased(), port: port)
     }
 
-    private static func region(in query: Substring) throws(Invalid) -> String? {
-        if query.isEmpty { return nil }
-        let name = query.dropFirst("region=".count)
-        guard query.hasPrefix("region="), isName(name), !name.contains(".") else {
-            throw Invalid("the URL takes only one parameter, such as ?region=eu-west-1")
-        }
-        return String(name)
-    }
-
-    private static func isName(_ text: Substring) -> Bool {
+    static func isName(_ text: Substring) -> Bool {
         (1...255).contains(text.utf8.count)
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
     }

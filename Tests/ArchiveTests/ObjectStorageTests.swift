@@ -16,7 +16,7 @@ struct ObjectStorageTests {
             ("SECRET", "must begin"), ("gs://SECRET", "must begin"), ("file:///", "no directory"),
             ("s3://", "no bucket"), ("s3:///SECRET", "no bucket"), ("http://SECRET", "no bucket"),
             ("https://key:SEC/RET@host/b", "credentials"), ("http://host:SECRET/b", "port"),
-            ("http://host:65536/b", "port"), ("s3://b?secret=SECRET", "one parameter"),
+            ("http://host:65536/b", "port"), ("s3://b?secret=SECRET", "only the parameters"),
             ("s3://b/%2e%2e/SECRET", "prefix"), ("s3://b/%f", "%25"), ("s3://b/%ff", "UTF-8"),
             ("s3://b/\n", "control"), ("s3://b c", "name"),
         ])

@@ -81,8 +81,12 @@ enum CredentialSource: Sendable {
         guard let role = variables.value("AWS_ROLE_ARN") else {
             throw S3Error("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN")
         }
-        let url =
-            try variables.endpoint(of: "STS") ?? "https://\(S3Address.host(of: "sts", in: region))"
+        let url: String
+        if let named = try variables.endpoint(of: "STS") {
+            url = named
+        } else {
+            url = try "https://" + AWSHosts(variables, region: region).sts(in: region)
+        }
         return .webIdentity(
             try address(url, "the address of STS"), role: role,
             session: variables.value("AWS_ROLE_SESSION_NAME") ?? "apus", tokenPath: path)

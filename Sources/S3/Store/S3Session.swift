@@ -159,6 +159,16 @@ final class S3Session {
         return "\(verb) \(address)/\(address.relative(request.key) ?? "")"
     }
 
+    /// The end of a sentence about missing rights.
+    private func encryptionAdvice(_ request: S3Request) -> String {
+        guard let encryption = address.parameters.encryption else {
+            return request.method == "PUT"
+                ? ". If the bucket's policy demands encryption, add sse=AES256 or sse=aws:kms to the URL"
+                : ""
+        }
+        return encryption == "AES256" ? "" : ", and also kms:GenerateDataKey and kms:Decrypt"
+    }
+
     private func error(for response: ErrorResponse, to request: S3Request) -> S3Error {
         let (start, origin) = ("cannot \(action(request))", keys.source.origin)
         switch response.code {
@@ -176,7 +186,10 @@ final class S3Session {
         case "AccessDenied":
             return S3Error(
                 "\(start): \(response.summary); the key from \(origin) needs s3:GetObject, "
-                    + "s3:PutObject, s3:DeleteObject and s3:ListBucket")
+                    + "s3:PutObject, s3:DeleteObject and s3:ListBucket\(encryptionAdvice(request))")
+        case "SecondLevelDomainForbidden", "PathStyleDomainForbidden":
+            return S3Error(
+                "\(address) wants the bucket in the host's name; add addressing=virtual to the URL")
         case _ where response.status == 416:
             return S3Error("\(start): the object is shorter than expected", .outOfRange)
         case _ where response.mayPass: return S3Error("\(start): \(response.summary)", .passing)

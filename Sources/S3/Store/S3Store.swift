@@ -11,6 +11,7 @@ internal import Synchronization
 public final class S3Store: ObjectStore {
     /// The longest body whose digest is computed by the caller's thread.
     private static let shortBody = 16 << 10
+    private static let encryptionField = "x-amz-server-side-encryption"
 
     private let address: S3Address
     private let world: World
@@ -24,7 +25,8 @@ public final class S3Store: ObjectStore {
     /// A store with one thread of its own. It reads the credentials file and the trust store, and contacts nobody yet.
     ///
     /// - Parameters:
-    ///   - url: `s3://bucket/prefix` or `http[s]://host/bucket/prefix`. Both take `?region=`.
+    ///   - url: `s3://bucket/prefix` or `http[s]://host/bucket/prefix`. Both take the parameters `region`,
+    ///     `addressing`, `sse` and `sse-kms-key-id`, as in `?region=eu-west-1&sse=aws:kms`.
     ///   - options: credentials and authorities.
     public convenience init(_ url: String, options: S3Options = S3Options())
         throws(ObjectStoreError)
@@ -94,9 +96,17 @@ public final class S3Store: ObjectStore {
         let start: @Sendable () -> Void = { [self] in
             var request = S3Request(method: "PUT", key: key, body: data.chunks)
             request.digest = BodyDigest(of: data.chunks)
+            request.fields = encryptionFields
             run(request, then) { [self] outcome throws(S3Error) in
+                let fields = try outcome.get().fields
                 // Some web servers answer 200 to anything.
-                if try outcome.get().fields["etag"] == nil { throw foreign("PUT") }
+                if fields["etag"] == nil { throw foreign("PUT") }
+                // A server without encryption may ignore the request for it.
+                if let wanted = address.parameters.encryption, fields[Self.encryptionField] == nil {
+                    throw S3Error(
+                        "\(address) stored \(key) without confirming its encryption; set that up "
+                            + "on the server, or remove sse=\(wanted) from the URL")
+                }
             }
         }
         if data.count <= Self.shortBody { return start() }
@@ -153,6 +163,14 @@ public final class S3Store: ObjectStore {
         run(S3Request(method: "DELETE", key: key), then) { outcome throws(S3Error) in
             if case .failure(let error) = outcome, error.kind != .missing { throw error }
         }
+    }
+
+    /// Only a PUT takes them. S3 refuses a GET that has them.
+    private var encryptionFields: [(name: String, value: String)] {
+        guard let encryption = address.parameters.encryption else { return [] }
+        let method = (name: Self.encryptionField, value: encryption)
+        guard let key = address.parameters.encryptionKey else { return [method] }
+        return [method, (Self.encryptionField + "-aws-kms-key-id", key)]
     }
 
     private func foreign(_ what: String) -> S3Error {
