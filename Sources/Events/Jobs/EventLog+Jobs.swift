@@ -30,6 +30,9 @@ extension EventLog {
         if let mistake = job.mistake ?? (topics.isEmpty ? "it has no input" : nil) {
             throw EventLogError(.invalidArgument, "the job \(name) cannot run: \(mistake)")
         }
+        if job.futureTolerance ?? .zero < .zero {
+            throw EventLogError(.invalidArgument, "the futureTolerance of the job \(name) is negative")
+        }
         let sideTopics = (job.clocked.map(\.lateTopic) + [job.deadLetters]).compactMap(\.self)
         if !job.stateNames.isEmpty {
             try StateLogs.requireAbsent(of: name, from: topics + sideTopics)

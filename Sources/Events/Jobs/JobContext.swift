@@ -15,6 +15,8 @@ public final class JobContext {
     var output = EventOutput()
     /// nil for a job without state.
     var share: JobShare?
+    /// The latest time that windows and joins take, as of the start of the round.
+    private(set) var horizon = Int64.max
     private var topic = ""
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
     private var copiedTo: [String] = []
@@ -65,12 +67,49 @@ public final class JobContext {
         return share.timers[index]
     }
 
-    /// Copies the record to a topic for late records.
-    func setAside(in topic: String?) {
-        guard let topic, isFirstCopy(for: topic) else { return }
+    func beginRound(at now: Int64) {
+        horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
+    }
+
+    /// Copies a late record to the topic for those. Without that topic the record is dropped, unless
+    /// it is late because stream time is in the future.
+    func setAside(in late: String?, by timers: Timers) throws {
+        if let late { return copy(to: late, at: timestamp) }
+        guard timers.now > horizon else { return }
+        try reject(
+            "is late because an earlier one has moved stream time to \(timers.now), in the future; "
+                + "give the windows or the join a new name")
+    }
+
+    /// Sets the record aside if its time is past `horizon`, and returns whether it was.
+    func setAsideIfFromFuture(in late: String?) throws -> Bool {
+        guard timestamp > horizon else { return false }
+        if let late {
+            // A broker may refuse the timestamp, so a header has it.
+            copy(to: late, at: nil, adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
+        } else {
+            try reject(
+                "has the timestamp \(timestamp), which is further ahead of this machine's clock than "
+                    + "the job's futureTolerance; raise that, or give the job a topic for late "
+                    + "records or for dead letters")
+        }
+        return true
+    }
+
+    private func copy(to topic: String, at time: Int64?, adding headers: [LogHeader] = []) {
+        guard isFirstCopy(for: topic) else { return }
         output.append(
-            NewRecord(record.value, key: record.key, headers: record.headers, timestamp: timestamp),
+            NewRecord(
+                record.value, key: record.key, headers: record.headers + headers, timestamp: time),
             to: topic)
+    }
+
+    /// Makes the record a dead letter, or throws if the job has no topic for those.
+    private func reject(_ reason: String) throws {
+        let place = "offset \(record.offset) of \(topic)-\(record.partition)"
+        let _: Void? = try orDeadLetter {
+            throw EventLogError(.invalidArgument, "the record at \(place) \(reason)")
+        }
     }
 
     /// nil if the record has gone to the dead letters.

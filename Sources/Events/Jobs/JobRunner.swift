@@ -99,6 +99,7 @@ final class JobRunner: Worker, @unchecked Sendable {
             for share in shares.values { share.state.trim() }
         }
         (began, steps, isRoundOver) = (.now, 0, false)
+        context.beginRound(at: LogStore.now)
         for share in shares.values { try fireTimers(of: share) }
         if !inbox.lanes.contains(where: \.isWaiting) { try merge(&inbox.lanes) }
         var output = exchange(&context.output, with: EventOutput())
@@ -140,7 +141,7 @@ final class JobRunner: Worker, @unchecked Sendable {
         var heads = MinHeap<Timed>()
         for (number, source) in sources.enumerated() {
             if let time = lanes[source.lane].nextTime {
-                heads.insert(Timed(time: time, number: number))
+                heads.insert(turn(of: number, at: time))
             }
         }
         while !isRoundOver, let head = heads.min {
@@ -151,7 +152,7 @@ final class JobRunner: Worker, @unchecked Sendable {
                 handled[head.number] = record.offset + 1
             }
             if let time = lanes[source.lane].nextTime {
-                heads.replaceMin(with: Timed(time: time, number: head.number))
+                heads.replaceMin(with: turn(of: head.number, at: time))
             } else if lanes[source.lane].isWaiting {
                 break
             } else {
@@ -162,6 +163,12 @@ final class JobRunner: Worker, @unchecked Sendable {
             try source.share?.setPosition(
                 in: job.inputs[source.input].topic, id: facts[source.input].id, to: next)
         }
+    }
+
+    /// A record from the future goes first. Otherwise it would hold back the rest of its partition,
+    /// while the other inputs move stream time past those records.
+    private func turn(of source: Int, at time: Int64) -> Timed {
+        Timed(time: time > context.horizon ? .min : time, number: source)
     }
 
     private func handle(_ record: LogRecord, from source: Source) throws {

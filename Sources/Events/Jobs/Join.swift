@@ -13,7 +13,7 @@ extension StreamJob {
     ///   - grace: a record is late if it is more than this before the latest timestamp in its partition
     ///     number of the two topics. A late record matches nothing.
     ///   - late: the topic that gets a copy of each late record; nil to drop them. It is created if it
-    ///     is missing.
+    ///     is missing. See also `futureTolerance`.
     public mutating func join<Key, Left, Right>(
         _ name: String, _ left: EventTopic<Key, Left>, _ right: EventTopic<Key, Right>,
         within: Duration, grace: Duration, late: String?,
@@ -63,7 +63,8 @@ private struct JoinRules: Sendable {
         let (state, timers, time) = (
             try context.state(), try context.timers(of: name), context.timestamp
         )
-        if time < timers.now - grace { return context.setAside(in: late) }
+        if try context.setAsideIfFromFuture(in: late) { return }
+        if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
         timers.advance(to: time)
         for number in try numbers(of: rawKey, side: 1 - side, in: state) {
             guard let stored = try state.get(keys(.joinRecord, 2 * number + 1 - side, rawKey))

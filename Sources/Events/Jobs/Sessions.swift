@@ -46,7 +46,7 @@ extension WindowRules {
         throws
     {
         let (time, gap) = (context.timestamp, shape.size)
-        if time < timers.now - grace { return context.setAside(in: late) }
+        if time < timers.now - grace { return try context.setAside(in: late, by: timers) }
         let stateKey = keys(.sessions, nil, key)
         var sessions = try OpenSessions(try context.state().get(stateKey))
         let start = sessions.all.firstIndex { $0.last + gap >= time } ?? sessions.all.count

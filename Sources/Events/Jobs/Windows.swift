@@ -57,7 +57,7 @@ extension StreamJob {
     ///     another name.
     ///   - late: the topic that gets a copy of each record that comes after one of its windows has
     ///     closed; nil to drop them. It is created if it is missing. With sessions, a record is late if
-    ///     it is more than `grace` before stream time.
+    ///     it is more than `grace` before stream time. See also `futureTolerance`.
     ///   - combine: makes one value of a window's value and a new one, or of two sessions that meet.
     public mutating func windows<Key, Value>(
         _ name: String, _ shape: WindowShape, grace: Duration, late: String?,
@@ -115,6 +115,7 @@ final class WindowRules<Key, Value>: Sendable {
     func add(_ value: Value, for key: Key, _ context: JobContext) throws {
         let (timers, time) = (try context.timers(of: name), context.timestamp)
         let key = try codecs.required(key: key)
+        if try context.setAsideIfFromFuture(in: late) { return }
         timers.advance(to: time)
         guard let advance = shape.advance else {
             return try addToSession(value, for: key, timers, context)
@@ -122,7 +123,7 @@ final class WindowRules<Key, Value>: Sendable {
         var start = time - time % advance
         while start + shape.size > time, start >= 0 {
             let due = start + shape.size + grace
-            if due <= timers.now { return context.setAside(in: late) }
+            if due <= timers.now { return try context.setAside(in: late, by: timers) }
             let (stateKey, state) = (keys(.window, start, key), try context.state())
             var isNew = false
             try state.update(stateKey) { old in
