@@ -106,7 +106,9 @@ extension DescribeTransactionsRequest: GuardedRequest {
 
 extension ListTransactionsRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<ListTransactionsResponse> {
-        .partly { response in
+        // Brokers ask each other before `__transaction_state` is deleted.
+        if access.allows(.clusterAction, .cluster) { return .allowed }
+        return .partly { response in
             response.transactionStates.removeAll {
                 !access.allows(.describe, .transactionalID($0.transactionalId))
             }

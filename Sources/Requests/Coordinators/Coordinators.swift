@@ -74,6 +74,12 @@ package struct Coordinators: LeadershipObserver {
             peers: peers.verifier, memory: memory?.unverified ?? .max)
     }
 
+    /// It shares the connections of `latestOffsets`, whose requests do not wait either.
+    var openTransactions: OpenTransactions {
+        OpenTransactions(
+            view: latestOffsets.view, transactions: transactions, peers: latestOffsets.peers)
+    }
+
     /// Before each new view of other metadata; see `ShardSet.announce`.
     package func metadataWillChange(to image: MetadataImage) {
         groups.announce(image)

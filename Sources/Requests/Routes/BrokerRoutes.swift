@@ -59,7 +59,7 @@ package enum BrokerRoutes {
                 FindCoordinatorHandler(
                     view: view, coordinators: coordinators, topicCreation: topicCreation)),
             controller.route(CreateTopicsRequest.self),
-            controller.route(DeleteTopicsRequest.self),
+            Route(DeleteTopicsHandler(controller: controller, open: coordinators.openTransactions)),
             Route(DeleteRecordsHandler(view: view)),
             Route(OffsetForLeaderEpochHandler(view: view)),
             controller.route(AlterConfigsRequest.self),
