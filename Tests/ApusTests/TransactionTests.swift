@@ -14,7 +14,11 @@ internal import Testing
     private var address: String { broker.address }
 
     init() throws {
-        broker = try TestBroker(["transaction.partition.verification.enable=false"])
+        broker = try TestBroker([
+            "transaction.partition.verification.enable=false",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true",
+        ])
         cluster = try Cluster.of(broker)
     }
 
@@ -60,6 +64,19 @@ internal import Testing
         produce.topicData = [topic]
         let answer = try await ask(produce, version: 9)
         #expect(answer.responses[0].partitionResponses[0].errorCode == 0)
+    }
+
+    @Test("a transaction whose id the user may not describe is not aborted as a hanging one")
+    func hiddenTransaction() async throws {
+        _ = await apus("topic", "create", "t", at: address)
+        try await open("a", isKnown: true)
+        await cluster.close()
+        let denied = await apus(
+            "acl", "add", "--deny", "User:*", "--transactional-id", "a", "--operation", "All",
+            at: address)
+        try #require(denied.code == .success, "\(denied.errors)")
+        let ended = await apus("transaction", "abort", "--hanging", "--execute", at: address)
+        #expect(ended.code == .success && ended.lines.last == "0 aborted")
     }
 
     @Test("open transactions are listed, described and aborted; hanging ones are found")

@@ -106,8 +106,11 @@ extension DescribeTransactionsRequest: GuardedRequest {
 
 extension ListTransactionsRequest: GuardedRequest {
     func restrict(to access: Access) -> Verdict<ListTransactionsResponse> {
-        // Brokers ask each other before `__transaction_state` is deleted.
-        if access.allows(.clusterAction, .cluster) { return .allowed }
+        // Whoever may write markers must see every transaction, or a hidden one would seem to hang.
+        // Brokers also ask each other before `__transaction_state` is deleted.
+        if access.allows(.clusterAction, .cluster) || access.allows(.alter, .cluster) {
+            return .allowed
+        }
         return .partly { response in
             response.transactionStates.removeAll {
                 !access.allows(.describe, .transactionalID($0.transactionalId))

@@ -87,19 +87,29 @@ struct BackupLocation {
         let store = try S3Store(url: path, options: options, network: nil, world: world)
         defer { store.close() }
         try ClusterBackupDirectory.expectBackup(in: store, mayBeEmpty: use == .writing)
-        // A reader's key may have no right to write. The checksums still catch a file that changes.
         let lock = use == .reading ? nil : try BucketLock(in: store)
+        // A reader's key may have no right to write. The checksums still catch a file that changes.
+        let lease = use == .reading ? BucketLease(in: store) : nil
         let renewal = Task.detached {
-            while let lock {
+            while lock != nil || lease != nil {
                 try await Task.sleep(for: .milliseconds(BucketLock.renewalMilliseconds))
                 // The renewal before the next change reports a failure that lasts.
-                try? lock.renew()
+                try? lock?.renew()
+                try? lease?.renew()
             }
         }
         defer {
             renewal.cancel()
             lock?.release()
+            lease?.release()
         }
-        return try await body(ClusterBackupDirectory(files: BucketFiles(store, lock: lock)))
+        let files = try BucketFiles(store, lock: lock)
+        let code = try await body(ClusterBackupDirectory(files: files))
+        if files.hasSparedRecords {
+            session.note(
+                "a restore is reading \(store.location), so no space was freed; the next backup or "
+                    + "prune does that")
+        }
+        return code
     }
 }

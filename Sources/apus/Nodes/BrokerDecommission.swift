@@ -50,6 +50,8 @@ struct BrokerDecommission: ClusterCommand {
             report("voteRemoved", "node \(broker) is no longer a voter", session)
         }
         guard try await waitForStop(session) else { return interrupted(session) }
+        // The wait may have been long. Somebody may have lifted the cordon and given it a replica.
+        guard try await finish(&drain, session) else { return interrupted(session) }
         if try await registration(session) != nil {
             // Else a new broker with this id would get no replicas. Only a registered one's settings can change.
             try await session.admin.alter(.broker(broker), [.reset(name: Self.cordon)])

@@ -119,11 +119,10 @@ struct BrokerUnregister: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let known = try await session.admin.brokers().first { $0.id == broker }
-        if known?.isFenced == false {
-            throw ClientError.invalid("broker \(broker) runs: stop it first")
-        }
+        try await expectStopped(session)
         try await warnOfLostPartitions(session)
+        // It may have come back while the question was open.
+        try await expectStopped(session)
         try await session.admin.unregister(broker)
         if session.usesJSON {
             var object = JSONObject(session.output)
@@ -134,6 +133,13 @@ struct BrokerUnregister: ClusterCommand {
             session.output.write("the cluster has forgotten broker \(broker)\n")
         }
         return .success
+    }
+
+    private func expectStopped(_ session: ClusterSession) async throws {
+        let known = try await session.admin.brokers().first { $0.id == broker }
+        if known?.isFenced == false {
+            throw ClientError.invalid("broker \(broker) runs: stop it first")
+        }
     }
 
     /// Throws if there are any and the person at the terminal does not agree.

@@ -11,7 +11,8 @@ struct CopyCommand: ClusterCommand {
         missing target is created with the source's partitions and settings, except
         those about replicas, tiered storage, formats and timestamps. Records keep
         their partition if both topics have equally many.
-        A new target has its cluster's default replication factor.
+        A new target has its cluster's default replication factor, and at least the
+        source's retention.
 
           --to HOST:PORT          the target's cluster; else the source's
           --to-config FILE        client settings for the target's cluster
@@ -128,8 +129,8 @@ struct CopyCommand: ClusterCommand {
         do { existing = try there.topic(target) } catch ClientError.missing {
             var topic = NewTopic(
                 name: target, partitions: Int32(clamping: original.partitions.count))
-            for setting in try await session.admin.settings(of: .topic(source))
-            where setting.source == .own {
+            let settings = try await session.admin.settings(of: .topic(source))
+            for setting in settings where setting.source == .own {
                 guard let value = setting.value,
                     !Self.unfitSettings.contains(where: { setting.name.hasPrefix($0) })
                 else { continue }
@@ -137,6 +138,7 @@ struct CopyCommand: ClusterCommand {
             }
             _ = try await admin.create(topic)
             session.note("topic \"\(target)\" did not exist and was created")
+            try await keepRetention(of: settings, in: cluster, session)
             return original.partitions.count
         }
         if there.clusterID?.exact == known.clusterID?.exact, existing.id == original.id,
@@ -155,6 +157,34 @@ struct CopyCommand: ClusterCommand {
                 "topic \"\(target)\" already has records; add --append to copy after them")
         }
         return existing.partitions.count
+    }
+
+    /// The source may have its retention from its brokers. The copies have old timestamps, so a shorter
+    /// default in the target's cluster would delete them at once.
+    private func keepRetention(
+        of original: [Setting], in cluster: Cluster, _ session: ClusterSession
+    ) async throws {
+        let wanted = original.values { _ in true }
+        do {
+            let found = try await cluster.untilSettled {
+                try await Admin(cluster).settings(of: .topic(target)).values { _ in true }
+            }
+            for name in ["cleanup.policy", "retention.bytes", "retention.ms"] {
+                guard let value = wanted[name], let other = found[name],
+                    Self.keepsMore(value, than: other)
+                else { continue }
+                try await Admin(cluster).alter(.topic(target), [.set(name: name, value: value)])
+                session.note("topic \"\(target)\" gets the source's \(name)=\(value)")
+            }
+        } catch let error as ClientError where !error.isUnreachable {
+            session.note("topic \"\(target)\" may keep fewer records than the source: \(error)")
+        }
+    }
+
+    /// For two limits, of which a negative one is none, or for two cleanup policies.
+    private static func keepsMore(_ value: String, than other: String) -> Bool {
+        guard let limit = Int64(value), let otherLimit = Int64(other) else { return value != other }
+        return otherLimit >= 0 && (limit < 0 || limit > otherLimit)
     }
 
     private func write(_ report: RecordWriter.Report, _ session: ClusterSession) {

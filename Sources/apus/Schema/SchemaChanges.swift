@@ -116,6 +116,12 @@ struct SchemaDelete: ClusterCommand {
             + (isPermanent ? " for good" : "")
         if !isDryRun {
             if !executes { try confirm(what, session) }
+            if !executes, version == nil, session.shell.ask != nil,
+                try await registry.versions(of: subject, includingDeleted: isPermanent) != all
+            {
+                throw SchemaRegistryError(
+                    .rejected, "\(subject) has other versions by now, so nothing was deleted")
+            }
             try await delete(registry)
         }
         if session.usesJSON {

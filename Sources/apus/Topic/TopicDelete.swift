@@ -35,7 +35,7 @@ struct TopicDelete: ClusterCommand {
         for topic in topics {
             do {
                 if isDryRun {
-                    let what = try await describe(topic, session)
+                    let what = try await describe(find(topic, session), session)
                     write(topic, "\(what) would be deleted", session)
                     continue
                 }
@@ -50,23 +50,35 @@ struct TopicDelete: ClusterCommand {
         return code
     }
 
-    /// Throws unless the person at the terminal agrees.
+    /// Throws unless the person at the terminal agrees, and the name still means the same topic then.
     private func confirm(_ name: String, _ session: ClusterSession) async throws {
-        let what = try await describe(name, session)
-        if ["y", "yes"].contains(session.ask("Delete \(what)? [y/N] ")?.lowercased()) { return }
-        throw ClientError.invalid("\(what) was not deleted; --execute deletes without asking")
+        let topic = try await find(name, session)
+        let what = try await describe(topic, session)
+        guard ["y", "yes"].contains(session.ask("Delete \(what)? [y/N] ")?.lowercased()) else {
+            throw ClientError.invalid("\(what) was not deleted; --execute deletes without asking")
+        }
+        guard try await find(name, session).id == topic.id else {
+            throw ClientError.invalid(
+                "topic \"\(name)\" was deleted and created again meanwhile; the new one is kept")
+        }
+    }
+
+    private func find(_ name: String, _ session: ClusterSession) async throws
+        -> ClusterMetadata.Topic
+    {
+        try await session.cluster.describe(topics: [name], by: session.deadline).topic(name)
     }
 
     /// The topic's name and how many records it has.
-    private func describe(_ name: String, _ session: ClusterSession) async throws -> String {
-        let topic = try await session.cluster.describe(topics: [name], by: session.deadline).topic(
-            name)
+    private func describe(_ topic: ClusterMetadata.Topic, _ session: ClusterSession) async throws
+        -> String
+    {
         let starts = try await session.knownOffsets(of: [topic], at: .earliest)
         let ends = try await session.knownOffsets(of: [topic], at: .latest)
         let count = topic.partitionIDs.total {
             Offset.count(from: starts[$0] ?? nil, to: ends[$0] ?? nil)
         }
-        return "topic \"\(name)\" with \(count?.counted("record") ?? "its records")"
+        return "topic \"\(topic.name)\" with \(count?.counted("record") ?? "its records")"
     }
 
     private func write(_ topic: String, _ line: String, _ session: ClusterSession) {

@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusMetadata
 internal import ApusPrimitives
 
 /// `apus transaction list`.
@@ -100,6 +101,14 @@ extension ClusterSession {
     /// In all partitions of the cluster. What cannot be asked is said.
     func hangingTransactions(_ code: inout ExitCode) async throws -> [HangingTransaction] {
         let topics = try await cluster.describe(topics: nil, by: deadline).topics
+        // No broker lists the transactions of such a partition, so they would all seem to hang.
+        if let log = topics.first(where: { $0.name == CoordinatorTopic.transactions }),
+            let idle = log.partitions.first(where: { $0.leader == nil })
+        {
+            throw ClientError.invalid(
+                "\(log.name)-\(idle.index) has no leader, so its transactions cannot be told from "
+                    + "hanging ones; start one of its brokers, or see apus partition elect --unclean")
+        }
         let partitions = topics.flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.name, partition: $0.index) }
         }

@@ -84,6 +84,26 @@ internal import Testing
         #expect(try store.entries(under: "") == [])
     }
 
+    @Test("a run deletes nothing that a restore is reading, until that has ended or is long dead")
+    func lease() throws {
+        let first = try run(count: 1)
+        let lease = try #require(BucketLease(in: store))
+        let reader = ClusterBackupDirectory(files: try BucketFiles(store, lock: nil))
+        // It moves the short files into new ones.
+        _ = try run(count: 1)
+        let plan = try RestorePlan(first, in: reader)
+        #expect(partitions.map { plan.counts[$0] } == [1, 1, 1])
+        lease.release()
+        #expect(try run(count: 0).files.count == store.entries(under: "records/").count)
+
+        try lease.renew()
+        let held = try #require(try store.entries(under: BucketLease.folder).first)
+        try PosixFileSystem().setModified(
+            "\(place.path)/\(held.key)", to: Timestamp(held.modified - 301_000))
+        #expect(try run(count: 1).files.count == store.entries(under: "records/").count)
+        #expect(try store.entries(under: BucketLease.folder) == [])
+    }
+
     @Test("a prefix with other objects is left alone")
     func foreign() throws {
         #expect(throws: BackupFailure.self) {

@@ -44,6 +44,20 @@ internal import Testing
         }
     }
 
+    @Test("a manifest that is put back from an older copy does not erase what its twin lists")
+    func olderManifest() async throws {
+        await source("produce a", input: "1\n")
+        await source("backup \(path)")
+        let older = try source.place.content("backup/\(Self.names[0])")
+        await source("produce gone", input: "1\n2\n")
+        await source("backup \(path)")
+        await source("topic delete gone --execute")
+        try source.place.write(older, to: "backup/\(Self.names[0])")
+        let next = await source.run("backup \(path)")
+        #expect(next.code == .success && next.errors.contains("is older than its copy"))
+        #expect(try await checkedRecords(in: path, "--kept", "1") == 2)
+    }
+
     @Test("records without any manifest are not removed")
     func bothMissing() async throws {
         await source("produce a", input: "1\n")

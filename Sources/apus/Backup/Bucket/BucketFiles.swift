@@ -24,6 +24,7 @@ final class BucketFiles: BackupFiles {
         var nextNumber = UInt32(truncatingIfNeeded: PosixRandom().next())
         /// The files that this run has begun.
         var begun: Set<UInt32> = []
+        var hasSparedRecords = false
     }
 
     private let store: any ObjectStore
@@ -34,6 +35,8 @@ final class BucketFiles: BackupFiles {
 
     var path: String { store.location }
     var readBytes: Int { 4 << 20 }
+    /// Whether the last `remove` of records has left them to a restore that holds a `BucketLease`.
+    var hasSparedRecords: Bool { state.withLock { $0.hasSparedRecords } }
 
     init(_ store: any ObjectStore, lock: BucketLock?, sizes: Sizes = Sizes()) throws {
         let entries =
@@ -79,6 +82,11 @@ final class BucketFiles: BackupFiles {
     func remove(_ names: [String]) throws {
         if names.isEmpty { return }
         try lock?.renew()
+        if names.contains(where: { $0.hasPrefix(ClusterBackup.RecordFile.folder + "/") }) {
+            let isRead = try BucketLease.isHeld(in: store)
+            state.withLock { $0.hasSparedRecords = isRead }
+            if isRead { return }
+        }
         try store.waitForAll(names) { store.delete($0, then: $1) }
         state.withLock { state in for name in names { state.stored[name] = nil } }
     }

@@ -9,6 +9,7 @@ internal import ApusRecordFormat
 /// removes what the new manifest does not list.
 ///
 /// The manifest is stored twice, and the second file is read if the first is damaged or missing.
+/// It is also read if it is newer, because the first may have been put back from an older copy.
 /// Nothing is removed while the two differ, so either one describes a whole backup.
 struct ClusterBackupDirectory: Sendable {
     static let manifestName = "apus-cluster-backup"
@@ -117,6 +118,10 @@ struct ClusterBackupDirectory: Sendable {
                     continue
                 }
                 let backup = try ClusterBackup(decoding: bytes, at: path)
+                if let first = found, backup.time > first.time {
+                    problem = "\(self.path)/\(Self.manifestName) is older than its copy"
+                    found = backup
+                }
                 found = found ?? backup
             } catch let error as ClusterBackup.LaterVersion {
                 throw error
