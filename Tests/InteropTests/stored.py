@@ -7,7 +7,9 @@ network namespace, as `cases/stored.py` does.
 """
 
 import json
+import os
 import re
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -16,6 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import gateway
 import wire
 from broker import Broker
 from clients import confluent
@@ -298,10 +301,77 @@ def check_node(nodes: list[Broker], addresses: list[str], description: Json) -> 
         check_login(nodes[0], description["login"])
 
 
+def check_records(address: str, description: Json) -> None:
+    expected = {
+        (name.rsplit(":", 1)[0], int(name.rsplit(":", 1)[1])): records
+        for name, records in description["records"].items()
+    }
+    require("records", expected, lambda: read(address, list(expected), "read_committed"))
+
+
+def billing_offsets(address: str) -> Json:
+    offsets = groups([address]).get("billing", {}).get("offsets", {})
+    return {partition: offset for partition, (offset, _) in offsets.items()}
+
+
+def check_orders(address: str, description: Json) -> None:
+    check_records(address, description)
+    require("offsets of billing", description["billing"], partial(billing_offsets, address))
+
+
+def check_archive_restore(node: Broker, apus: str, description: Json, scratch: Path) -> None:
+    """Empty nodes come back from the bucket as the release left it, each from a copy of its own."""
+
+    def restore(name: str, *flags: str) -> None:
+        own = {"log.dirs": str(scratch / name), "remote.storage.url": f"file://{name}-bucket"}
+        with Broker(node.brokerd, scratch / f"{name}-log", node.overrides | own) as empty:
+            command = [apus, "archive", "restore", "--execute", *flags, "-b", empty.address]
+            subprocess.run(command, check=True)
+            if flags:
+                check_orders(empty.address, description)
+                return
+            check_records(empty.address, description)
+            # Such a catalog cannot tell whether the group's output is archived, so it starts again.
+            first = dict.fromkeys(description["billing"], 0)
+            require("offsets of billing", first, partial(billing_offsets, empty.address))
+
+    restore("plain")
+    restore("offsets", "--keep-offsets")
+
+
+def includes(found: Any, expected: Any) -> bool:
+    """Whether the two are equal, except that objects may have gained keys."""
+    if isinstance(expected, dict) and isinstance(found, dict):
+        return all(key in found and includes(found[key], value) for key, value in expected.items())
+    if isinstance(expected, list) and isinstance(found, list):
+        return len(found) == len(expected) and all(map(includes, found, expected))
+    return found == expected
+
+
+def check_schemas(node: Broker, description: Json, scratch: Path) -> None:
+    settings = dict(line.split("=", 1) for line in description["gateway"])
+    program = gateway.beside(node.brokerd)
+    with gateway.Gateway(program, scratch / "gateway-log", node.address, settings) as registry:
+        calls = [("GET", path, None, expected) for path, expected in description["get"].items()]
+        for method, path, body, expected in calls + [("POST", *one) for one in description["post"]]:
+            status, found = gateway.call(registry.address, method, path, body)
+            if status != 200:
+                found = {"status": status}
+            assert includes(found, expected), f"{method} {path}: {found}, expected {expected}"
+        schema = {"schema": gateway.avro_record("New")}
+        status, found = gateway.call(registry.address, "POST", "/subjects/new/versions", schema)
+        assert status == 200 and found["id"] > description["highest id"], f"a new schema: {found}"
+
+
 def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
     description = json.loads(path.read_text())
     with tarfile.open(path.with_suffix(".tar.xz")) as archive:
         archive.extractall(scratch, filter="data")
+    # A sample's bucket has a relative path.
+    os.chdir(scratch)
+    if description.get("kind") == "tiered":
+        for name in ("plain", "offsets"):
+            shutil.copytree("bucket", f"{name}-bucket")
     nodes = []
     for name, lines in description["nodes"].items():
         overrides = dict(line.split("=", 1) for line in lines)
@@ -318,6 +388,17 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
                 restore = [apus, "restore", scratch / "backup", "--bootstrap-server", addresses[0]]
                 subprocess.run(restore, check=True)
                 check_state(addresses, description["state"])
+            case "kept":
+                restore = [apus, "restore", "backup", "--topic", "orders", "-b", addresses[0]]
+                subprocess.run(restore, check=True)
+                check_orders(addresses[0], description)
+            case "nodes" | "tiered" as kind:
+                same("cluster", description["cluster"], metadata(addresses[0])["clusterId"])
+                check_orders(addresses[0], description)
+                if kind == "tiered":
+                    check_archive_restore(nodes[0], apus, description, scratch)
+            case "schemas":
+                check_schemas(nodes[0], description, scratch)
             case _:
                 check_node(nodes, addresses, description)
     finally:
@@ -326,4 +407,5 @@ def check(brokerd: str, apus: str, path: Path, scratch: Path) -> None:
 
 
 if __name__ == "__main__":
-    check(sys.argv[1], sys.argv[2], Path(sys.argv[3]), Path(sys.argv[4]))
+    brokerd, apus, path, scratch = (Path(argument).absolute() for argument in sys.argv[1:])
+    check(str(brokerd), str(apus), path, scratch)

@@ -1,4 +1,4 @@
-"""Brokers open what earlier releases stored in `Tests/Fixtures`. ApusTests opens the stores."""
+"""Brokers open what earlier releases stored in `Tests/Fixtures`. The Swift tests open the stores."""
 
 import subprocess
 import sys
@@ -14,6 +14,11 @@ SAMPLES = [
     "stored/7b765c6-secure-clean",
     "stored-5b104f76/5b104f76-share-clean",
     "stored-5b104f76/5b104f76-backup-clean",
+    "stored-f39e622f/f39e622f-journal-kill",
+    "stored-f39e622f/f39e622f-kept-clean",
+    "stored-f39e622f/f39e622f-schemas-clean",
+    "stored-f39e622f/f39e622f-tiered-clean",
+    "stored-f39e622f/f39e622f-zookeeper-clean",
 ]
 
 
@@ -31,5 +36,5 @@ def stored_data_opens(context: Context) -> None:
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         assert result.returncode == 0, f"{path.stem}: {result.stderr[-2000:]}"
 
-    with ThreadPoolExecutor(len(SAMPLES)) as pool:
+    with ThreadPoolExecutor(5) as pool:
         list(pool.map(check, SAMPLES))
