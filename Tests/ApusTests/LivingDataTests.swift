@@ -1,4 +1,5 @@
 internal import ApusBrokerHarness
+internal import ApusServer
 internal import Foundation
 internal import Testing
 
@@ -28,10 +29,31 @@ internal import Testing
         await desk("topic describe orders")
     }
 
+    @Test("without a coordinator, nothing is aborted as hanging, and its log is not deleted")
+    func absentCoordinator() async throws {
+        let cluster = try await TemporaryCluster.start(settings: ["num.network.threads": "1"])
+        let address = cluster.nodes[0].bootstrapServers
+        func run(_ line: String) async -> Outcome {
+            await apus(line.split(separator: " ").map(String.init), at: address)
+        }
+        let created = await run("topic create __transaction_state --partitions 3 --replicas 1")
+        #expect(created.code == .success, "\(created.errors)")
+        await cluster.nodes[2].stop()
+        // The broker's metadata may follow a moment later.
+        var aborted = await run("transaction abort --hanging --execute")
+        for _ in 0..<1000 where !aborted.errors.contains("cannot be told from hanging ones") {
+            aborted = await run("transaction abort --hanging --execute")
+        }
+        #expect(aborted.code == .failed && aborted.errors.contains("cannot be told from hanging"))
+        let deleted = await run("topic delete __transaction_state --execute")
+        #expect(deleted.code == .failed && deleted.errors.contains("has no leader"))
+        await cluster.stop()
+    }
+
     @Test("a copy keeps a longer retention that the source has from its broker, and no shorter one")
     func copiedRetention() async throws {
         let source = try Desk(["log.retention.ms=-1", "log.retention.bytes=1000000"])
-        let target = try Desk()
+        let target = try Desk(["log.retention.ms=604800000"])
         await source("produce orders", input: "1\n")
         await source("copy orders --to \(target.broker.address)")
         let settings = await target("config get --topic orders")

@@ -58,12 +58,13 @@ private final class Desk {
     }
 
     /// The exit code, the output and then the errors, with single blanks and single quotes.
-    func run(_ line: String, input: String = "", profile: String? = nil) async -> String {
+    func run(_ line: String, input: String = "", profile: String? = nil, answer: (() -> String)? = nil) async -> String {
         var shell = Shell(
             files: PosixFileSystem(), input: Input(.memory([Bytes(json(input))])),
             output: Output(.memory),
             errors: Output(.memory), workingDirectory: "/")
         (shell.bootstrapServers, shell.profile) = (broker.address, profile)
+        shell.ask = answer.map { answer in { _, _ in answer() } }
         if profile == nil {
             shell.variables["SCHEMA_REGISTRY_URL"] = gateways.first?.registryURLs[0]
         }
@@ -188,6 +189,23 @@ private final class Desk {
                 "3 apus: the schema registry at http://127.0.0.1:1"
             ),
         ])
+        await desk.close()
+    }
+
+    @Test("a yes does not delete a version that was registered while the question was open")
+    func versionDuringQuestion() async throws {
+        let desk = try Desk()
+        let url = try await desk.addRegistry()
+        let (old, new) = (try desk.file("1.avsc", first), try desk.file("2.avsc", second))
+        await desk.expect([("schema register s \(old)", "0 registered")])
+        let result = await desk.run("schema delete s --permanent") {
+            let program = Bundle(for: Desk.self).bundleURL.appendingPathComponent("apus")
+            let arguments = ["schema", "register", "s", new, "--registry", url]
+            (try? Process.run(program, arguments: arguments))?.waitUntilExit()
+            return "y"
+        }
+        #expect(result.hasPrefix("1 ") && result.contains("other versions by now"), "\(result)")
+        await desk.expect([("schema delete s --dry-run", "0 would delete versions 1, 2 of s")])
         await desk.close()
     }
 
