@@ -21,7 +21,10 @@ extension LogTests {
     }
 
     private static func rows(around future: Int64) -> [Row] {
-        [Row("a", 1, at: 100), Row("a", 50, at: future), Row("a", 2, at: 110), Row("a", 4, at: 900)]
+        [
+            Row("a", 1, at: 100), Row("a", 50, at: future), Row("a", 2, at: 110),
+            Row("a", 4, at: 900),
+        ]
     }
 
     @Test(
@@ -77,8 +80,9 @@ extension LogTests {
         let (left, right) = (try await rig.topic("left"), try await rig.topic("right"))
         let output = try await rig.topic("out")
         var job = StreamJob(rig.name("job"))
-        job.join("pairs", left, right, within: .milliseconds(10), grace: .zero, late: rig.name("late"))
-        { key, first, second, context in
+        job.join(
+            "pairs", left, right, within: .milliseconds(10), grace: .zero, late: rig.name("late")
+        ) { key, first, second, context in
             try context.append(first + second, key: key, to: output)
         }
         try await rig.log.append(

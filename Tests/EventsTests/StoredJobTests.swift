@@ -78,7 +78,8 @@ import Testing
     func goesOn(isRestored: Bool) async throws {
         let site = Site()
         defer { withExtendedLifetime(site) {} }
-        try FileManager.default.createDirectory(atPath: site.root, withIntermediateDirectories: true)
+        try FileManager.default.createDirectory(
+            atPath: site.root, withIntermediateDirectories: true)
         let tar = try Process.run(
             URL(fileURLWithPath: "/usr/bin/env"),
             arguments: ["tar", "-xf", fixture(Self.sample + ".tar.xz"), "-C", site.root])

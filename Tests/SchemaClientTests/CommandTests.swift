@@ -58,7 +58,9 @@ private final class Desk {
     }
 
     /// The exit code, the output and then the errors, with single blanks and single quotes.
-    func run(_ line: String, input: String = "", profile: String? = nil, answer: (() -> String)? = nil) async -> String {
+    func run(
+        _ line: String, input: String = "", profile: String? = nil, answer: (() -> String)? = nil
+    ) async -> String {
         var shell = Shell(
             files: PosixFileSystem(), input: Input(.memory([Bytes(json(input))])),
             output: Output(.memory),

@@ -31,7 +31,8 @@ extension EventLog {
             throw EventLogError(.invalidArgument, "the job \(name) cannot run: \(mistake)")
         }
         if job.futureTolerance ?? .zero < .zero {
-            throw EventLogError(.invalidArgument, "the futureTolerance of the job \(name) is negative")
+            throw EventLogError(
+                .invalidArgument, "the futureTolerance of the job \(name) is negative")
         }
         let sideTopics = (job.clocked.map(\.lateTopic) + [job.deadLetters]).compactMap(\.self)
         if !job.stateNames.isEmpty {

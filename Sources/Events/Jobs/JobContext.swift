@@ -86,7 +86,9 @@ public final class JobContext {
         guard timestamp > horizon else { return false }
         if let late {
             // A broker may refuse the timestamp, so a header has it.
-            copy(to: late, at: nil, adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
+            copy(
+                to: late, at: nil,
+                adding: [LogHeader("apus.timestamp", RecordBytes("\(timestamp)"))])
         } else {
             try reject(
                 "has the timestamp \(timestamp), which is further ahead of this machine's clock than "

@@ -107,7 +107,8 @@ extension ClusterSession {
         {
             throw ClientError.invalid(
                 "\(log.name)-\(idle.index) has no leader, so its transactions cannot be told from "
-                    + "hanging ones; start one of its brokers, or see apus partition elect --unclean")
+                    + "hanging ones; start one of its brokers, or see apus partition elect --unclean"
+            )
         }
         let partitions = topics.flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.name, partition: $0.index) }
