@@ -4,6 +4,7 @@ internal import ApusNetworking
 internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusReplication
+internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Asks every coordinator whether it has a transaction that is not complete.
