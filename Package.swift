@@ -286,3 +286,14 @@ if let names = Context.environment["APUS_WITHOUT"]?.split(separator: ",").map(St
 if let names = Context.environment["APUS_TESTS"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { $0.isTest && !names.contains($0.name) }
 }
+
+// APUS_ONLY names the only targets and products to build. The caller supplies the modules that they import.
+if let names = Context.environment["APUS_ONLY"]?.split(separator: ",").map(String.init) {
+    package.products.removeAll { !names.contains($0.name) }
+    package.targets.removeAll { !names.contains($0.name) }
+    for target in package.targets {
+        target.dependencies.removeAll {
+            if case .byNameItem(let name, _) = $0 { !names.contains(name) } else { false }
+        }
+    }
+}
