@@ -1,8 +1,7 @@
+import ApusClient
 import ApusPrimitives
 import ApusSecurity
 import ApusWireProtocol
-
-@testable import ApusClient
 
 /// One call of `Admin`, and the API that it is about. It throws whatever it reports as a failure.
 struct AdminCall: Sendable {
@@ -20,7 +19,7 @@ struct AdminCall: Sendable {
 
     static let all = topics + groups + transactions + access + nodes
 
-    private static let partition = TopicPartition("t", 0)
+    private static let partition = TopicPartition(topic: "t", partition: PartitionIndex(0))
 
     private static func check(_ failures: some Collection<ClientError>) throws {
         if let failure = failures.first { throw failure }

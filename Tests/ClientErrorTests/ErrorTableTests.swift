@@ -1,8 +1,7 @@
+import ApusClient
 import ApusWireProtocol
 import Foundation
 import Testing
-
-@testable import ApusClient
 
 @Suite("The table of errors") struct ErrorTableTests {
     private static var markdown: String {

@@ -1,7 +1,7 @@
+import ApusClient
 import ApusPrimitives
 import ApusWireProtocol
 
-@testable import ApusClient
 @testable import ApusSimulation
 
 /// One program, one release and one fault, judged by the rule: the client never skips silently,
@@ -77,7 +77,7 @@ struct FaultCase: CustomStringConvertible {
         if [.saslHandshake, .saslAuthenticate].contains(plan.site.api) { return plan.isLasting }
         // Transactions that are refused again and again are given up.
         guard case .transform = program else { return false }
-        return plan.isLasting && !ClientError.refused(code, "").isRetriable
+        return plan.isLasting && !ErrorTable.reaction(to: code.rawValue, from: nil).retries
             && code != .unknownServerError
     }
 

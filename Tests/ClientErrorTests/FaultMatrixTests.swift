@@ -1,8 +1,7 @@
+import ApusClient
 import ApusWireProtocol
 import Foundation
 import Testing
-
-@testable import ApusClient
 
 /// Each API that the client sends, with each fault, once and for ever, on each release.
 ///

@@ -1,7 +1,6 @@
+import ApusClient
 import ApusWireProtocol
 import Testing
-
-@testable import ApusClient
 
 @Suite("A record so large that the broker hangs up") struct LargeRecordTests {
     /// Sends a small record, then one of 3,000 bytes with small ones behind it.

@@ -1,7 +1,6 @@
+import ApusClient
 import ApusWireProtocol
 import Testing
-
-@testable import ApusClient
 
 @Suite("Errors that pass, and errors that last") struct LastingErrorTests {
     private func trial(_ program: Program, _ api: APIKey, _ code: ErrorCode, isLasting: Bool) throws

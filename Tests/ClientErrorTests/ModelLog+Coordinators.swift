@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusSimulation
 import ApusWireProtocol
 
-@testable import ApusClient
+@testable import ApusSimulation
 
 // Groups of one member, and the transactions of one producer.
 

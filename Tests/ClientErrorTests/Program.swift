@@ -1,7 +1,7 @@
+import ApusClient
 import ApusPrimitives
 import ApusWireProtocol
 
-@testable import ApusClient
 @testable import ApusSimulation
 
 /// A way to use the client. All but `admin` run until they are stopped.

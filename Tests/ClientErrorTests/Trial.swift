@@ -1,8 +1,8 @@
+import ApusClient
 import ApusNetworking
 import ApusPrimitives
 import ApusWireProtocol
 
-@testable import ApusClient
 @testable import ApusSimulation
 
 /// One program with a real client against a `ModelBroker`, in virtual time.

@@ -1,7 +1,7 @@
+import ApusMetadata
 import ApusPrimitives
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("Broken machines and recoveries in cluster runs")

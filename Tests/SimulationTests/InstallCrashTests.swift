@@ -1,10 +1,9 @@
+import ApusLogEngine
 import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSimulation
 import Testing
-
-@testable import ApusLogEngine
 
 @Suite("A power cut during an install or an eviction") struct InstallCrashTests {
     private let id = TopicPartition(topic: "t", partition: PartitionIndex(0))
@@ -85,10 +84,10 @@ import Testing
     func install(length: Int) throws {
         let directory = try open(SimulatedDisk())
         let source = try makeLog([0, 0, 0, 2, 2, 2, 2, 2], in: directory)
-        let (epochs, producers) = try source.withContents { contents, _ in
-            (contents.epochs.entries, ProducerSnapshot.encode(contents.producers.sorted))
-        }
-        let state = ArchiveState(head: head, epochs: epochs, producers: producers)
+        try source.roll(now: Timestamp(1))
+        let producers = try source.snapshot(of: source.producerSnapshot(atMost: head.end).producers)
+        let state = ArchiveState(
+            head: head, epochs: try source.listing.epochs, producers: producers)
         var ends: Set<Offset> = []
         try cutPower(epochs: (0..<length).map { $0 < 3 ? 0 : 1 }, isFlushed: true) { log in
             #expect(try log.divergence(from: state) == (length > 3 ? Offset(3) : nil))
@@ -119,11 +118,19 @@ import Testing
 
     @Test("a log that has lost its epochs evicts nothing until it has them again")
     func lostEpochs() throws {
-        let directory = try open(SimulatedDisk())
-        let log = try makeLog([0, 0, 0, 2, 2, 2, 2, 2, 3, 3], in: directory)
-        let epochs = try log.listing.epochs
-        try log.evict(under: head, keepingBytes: 0, milliseconds: -1, below: Offset(4), now: .none)
-        try log.withContents { contents, _ in contents.epochs.truncate(toStart: Offset(4)) }
+        let disk = SimulatedDisk()
+        let first = try open(disk)
+        let whole = try makeLog([0, 0, 0, 2, 2, 2, 2, 2, 3, 3], in: first)
+        let epochs = try whole.listing.epochs
+        try whole.evict(
+            under: head, keepingBytes: 0, milliseconds: -1, below: Offset(4), now: .none)
+        let left = SimulatedDisk(disk.state.after(.everything))
+        try left.remove("/logs/t-0/leader-epoch-checkpoint")
+        let directory = try open(left)
+        let log = try #require(directory.log(id))
+        log.highWatermark = Offset(10)
+        log.noteArchive(head.archive, head: head)
+        #expect(try log.standing(toward: head) == .lacksEpochs)
         #expect(try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: .none) == 0)
         try log.restoreEpochs(from: ArchiveState(head: head, epochs: epochs, producers: .empty))
         #expect(try log.listing.epochs == epochs)

@@ -1,9 +1,9 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusRequests
 import ApusSettings
 import Testing
 
-@testable import ApusRequests
 @testable import ApusSimulation
 
 @Suite("A controller that has not loaded the ACLs")

@@ -1,9 +1,8 @@
 import ApusJSONText
 import ApusPrimitives
 import ApusSecurity
+import ApusZooKeeper
 import Testing
-
-@testable import ApusZooKeeper
 
 @Suite("What is read from ZooKeeper, and written there")
 struct ZooKeeperWireTests {

@@ -37,6 +37,14 @@ package struct HangingTransaction: Sendable, Equatable {
     /// Its first record. Consumers of committed records get no further.
     package let start: Offset
     package let lastWrite: Timestamp
+
+    package init(
+        partition: TopicPartition, producer: ProducerID, epoch: ProducerEpoch,
+        coordinatorEpoch: Int32, start: Offset, lastWrite: Timestamp
+    ) {
+        (self.partition, self.producer, self.epoch) = (partition, producer, epoch)
+        (self.coordinatorEpoch, self.start, self.lastWrite) = (coordinatorEpoch, start, lastWrite)
+    }
 }
 
 extension Admin {

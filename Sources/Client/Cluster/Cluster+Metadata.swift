@@ -57,7 +57,8 @@ extension Cluster {
     /// Asks for a topic; throws `missing` if there is none.
     ///
     /// - Parameter creating: the cluster may create it.
-    func topic(_ name: String, creating: Bool = false) async throws -> ClusterMetadata.Topic {
+    package func topic(_ name: String, creating: Bool = false) async throws -> ClusterMetadata.Topic
+    {
         let deadline = deadline
         return try await retrying(by: deadline) {
             let response = try await self.metadata(of: [name], creating: creating, by: deadline)

@@ -1,7 +1,7 @@
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// What the client does about an error code.
-enum Reaction: CaseIterable, Sendable {
+package enum Reaction: CaseIterable, Sendable {
     case retry
     case findCoordinator
     case newSession
@@ -16,15 +16,17 @@ enum Reaction: CaseIterable, Sendable {
     case fail
 
     /// Whether the same request is sent again, to this broker or another.
-    var retries: Bool { [.retry, .findCoordinator, .newSession, .dropLocks].contains(self) }
+    package var retries: Bool {
+        [.retry, .findCoordinator, .newSession, .dropLocks].contains(self)
+    }
 }
 
 /// What the client does about each error code in the response to each API.
 ///
 /// The first row that matches decides. The page `docs/client/errors.md` is generated from the rows.
-enum ErrorTable {
-    struct Row: Sendable {
-        enum Codes: Sendable {
+package enum ErrorTable {
+    package struct Row: Sendable {
+        package enum Codes: Sendable {
             case listed([ErrorCode])
             /// Those that Kafka's protocol calls retriable.
             case retriable
@@ -32,11 +34,11 @@ enum ErrorTable {
         }
 
         /// Empty for every request, administration included.
-        let apis: [APIKey]
-        let codes: Codes
-        let reaction: Reaction
+        package let apis: [APIKey]
+        package let codes: Codes
+        package let reaction: Reaction
         /// What Kafka's Java client does instead, and why this one does not.
-        let difference: String?
+        package let difference: String?
 
         init(_ apis: [APIKey], _ codes: Codes, _ reaction: Reaction, java: String? = nil) {
             (self.apis, self.codes, self.reaction, difference) = (apis, codes, reaction, java)
@@ -48,12 +50,12 @@ enum ErrorTable {
     }
 
     /// - Parameter api: nil for administration.
-    static func reaction(to code: Int16, from api: APIKey?) -> Reaction {
+    package static func reaction(to code: Int16, from api: APIKey?) -> Reaction {
         rows[rowNumber(for: code, from: api)].reaction
     }
 
     /// A code from a later release of Kafka counts as UNKNOWN_SERVER_ERROR.
-    static func rowNumber(for number: Int16, from api: APIKey?) -> Int {
+    package static func rowNumber(for number: Int16, from api: APIKey?) -> Int {
         let code = ErrorCode(rawValue: number) ?? .unknownServerError
         let found = rows.firstIndex { row in
             guard row.apis.isEmpty || row.apis.contains(where: { $0 == api }) else { return false }
@@ -66,7 +68,7 @@ enum ErrorTable {
         return found ?? rows.count - 1
     }
 
-    static let rows =
+    package static let rows =
         connecting + reading + groups + sharing + producing + transactions + [
             Row([], .retriable, .retry),
             Row([], .others, .fail),

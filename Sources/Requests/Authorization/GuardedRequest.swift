@@ -1,5 +1,5 @@
 internal import ApusCoordination
-internal import ApusMetadata
+package import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 package import ApusWireProtocol
@@ -46,7 +46,7 @@ package struct AccessGuard: Sendable {
         access(of: client.principal, from: client.address, in: image())
     }
 
-    func isNode(_ principal: Principal, at host: String) -> Bool {
+    package func isNode(_ principal: Principal, at host: String) -> Bool {
         access(of: principal, from: host, in: image()).allows(.clusterAction, .cluster)
     }
 

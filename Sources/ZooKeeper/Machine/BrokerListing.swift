@@ -15,7 +15,7 @@ package struct BrokerListing: Sendable, Equatable {
         }
     }
 
-    let data: Bytes
+    package let data: Bytes
 
     package init(_ listeners: [Listener], rack: String?, since time: Timestamp) {
         let protocols = listeners.map { ($0.name, JSONValue.string($0.securityProtocol)) }

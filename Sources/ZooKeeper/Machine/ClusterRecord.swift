@@ -49,7 +49,7 @@ package struct MeetingMember: Sendable, Equatable {
 }
 
 /// The content of `/cluster/id`: Kafka's fields, and under `apus` who belongs to the cluster.
-struct ClusterRecord: Equatable {
+package struct ClusterRecord: Equatable {
     /// More nodes are not recorded.
     private static let memberLimit = 1000
 
@@ -59,12 +59,12 @@ struct ClusterRecord: Equatable {
     /// Every node that may have the cluster on its disk, in the order of the ids.
     private(set) var members: [MeetingMember]
 
-    init(id: String, founders: [MeetingMember]) {
+    package init(id: String, founders: [MeetingMember]) {
         (self.id, self.founders, members) = (id, founders, founders)
     }
 
     /// nil for anything that Apus did not write.
-    init?(_ data: Bytes) {
+    package init?(_ data: Bytes) {
         func members(_ json: JSONValue?) -> [MeetingMember]? {
             guard let all = json?.elements, all.count <= Self.memberLimit else { return nil }
             let members = all.compactMap { MeetingMember($0) }
@@ -84,7 +84,7 @@ struct ClusterRecord: Equatable {
         return record.members.count <= Self.memberLimit ? record : self
     }
 
-    var data: Bytes {
+    package var data: Bytes {
         let nodes: JSONValue = [
             "founders": .array(founders.map(\.json)), "members": .array(members.map(\.json)),
         ]

@@ -1,8 +1,8 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 /// Replication that is broken in ways that random runs meet seldom. Each scenario passes with the shipping code, and

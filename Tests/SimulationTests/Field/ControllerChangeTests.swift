@@ -1,8 +1,8 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("When the active controller changes") struct ControllerChangeTests {

@@ -1,9 +1,9 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("Elections outside the in-sync and eligible sets") struct ElectionFieldTests {

@@ -1,7 +1,7 @@
+import ApusMetadata
 import ApusPrimitives
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("A node whose only disk fails or hangs")

@@ -1,8 +1,8 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 /// What the enumeration of breakages does not check: acks=1, settings, and more than one broken node.

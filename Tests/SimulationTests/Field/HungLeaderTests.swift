@@ -1,8 +1,8 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("A leader that hangs or loses its link")

@@ -1,10 +1,10 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Synchronization
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 /// Each scenario repeats the one event that its race needs, and checks at once. In a cluster seed that event is

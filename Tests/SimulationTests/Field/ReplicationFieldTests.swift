@@ -1,9 +1,9 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 /// What has cost users of replicated logs their records, by name.

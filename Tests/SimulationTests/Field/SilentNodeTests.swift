@@ -1,8 +1,8 @@
+import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordination
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("A node that hears nothing, or says nothing")

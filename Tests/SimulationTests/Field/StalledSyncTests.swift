@@ -1,8 +1,8 @@
+import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("A broker that waits for its disk compares it with its peers'")

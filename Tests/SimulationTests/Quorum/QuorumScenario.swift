@@ -1,9 +1,9 @@
 import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 /// Replays a scenario written as text: commands begin with `>`, and what they bring about stands

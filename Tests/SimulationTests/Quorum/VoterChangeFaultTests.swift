@@ -1,10 +1,10 @@
 import ApusCoordination
+import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusMetadata
 @testable import ApusSimulation
 
 @Suite("Nodes fail while the voters change")
