@@ -138,6 +138,9 @@ package final class ArchiveReader: Sendable {
         neededObjects(of: base) { [store] result in
             switch result {
             case .failure(let error): then(.failure(error))
+            // Objects that are put back may have its records, whatever their names.
+            case .success(let needed) where needed.contains(where: \.isPlaceholder):
+                then(.success(0))
             case .success(let needed):
                 let isGarbage: @Sendable (String) -> Bool = { key in
                     guard let name = base.keys.object(ofKey: key)?.name else { return false }

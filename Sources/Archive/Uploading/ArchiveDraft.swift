@@ -4,13 +4,13 @@ internal import ApusRecordFormat
 
 /// The next version of an archive, while its pieces are being uploaded.
 ///
-/// Invariant: every entry's object is in the store, unless it ends at or below the head's start.
+/// Invariant: every new entry's object is in the store, unless it ends at or below the head's start.
 struct ArchiveDraft: Sendable {
     /// The head that it extends.
     private(set) var base: ArchiveHead
     private(set) var entries: [ArchiveEntry] = []
     private(set) var epochs: [LeaderEpochs.Entry] = []
-    /// The snapshot at `end`; nil without entries.
+    /// The snapshot at `end`; nil without entries, or if the last piece is lost.
     private(set) var producers: Bytes?
     /// Those of the last piece if that is small, for the piece that replaces it.
     private(set) var lastAborted: [AbortedTransaction] = []
@@ -26,6 +26,12 @@ struct ArchiveDraft: Sendable {
 
     /// For an empty archive.
     init(base: ArchiveHead) { self.base = base }
+
+    /// For a repair, which has all pieces of the head's archive or others in their place.
+    init(replacing base: ArchiveHead, entries: [ArchiveEntry], epochs: [LeaderEpochs.Entry]) {
+        self.base = base
+        (self.entries, self.epochs) = (entries, epochs)
+    }
 
     /// Where the next piece begins.
     var end: Offset { entries.last?.end ?? base.start }
@@ -72,7 +78,7 @@ struct ArchiveDraft: Sendable {
     /// Drops what the head's start has passed, moves old entries to pages, and seals the manifest. Every
     /// call gives new names.
     ///
-    /// - Precondition: it extends the archive's head, and has new pieces.
+    /// - Precondition: it extends the archive's head, and has new pieces or is a repair.
     func finished(
         in archive: PartitionArchive, pageEntries: Int, _ random: any RandomSource
     ) -> Publication {
@@ -117,6 +123,8 @@ struct ArchiveDraft: Sendable {
     /// Loads the draft that extends a head.
     struct Query: ArchiveQuery {
         let smallPieceBytes: Int
+        /// The log then supplies the producers, so that uploads go on.
+        var isLastPieceLost = false
 
         func run(_ parts: inout ArchiveParts) throws(Interruption) -> ArchiveDraft {
             var draft = ArchiveDraft(base: parts.head)
@@ -124,6 +132,7 @@ struct ArchiveDraft: Sendable {
             let manifest = try parts.manifest()
             let last = manifest.lastPiece
             (draft.entries, draft.epochs) = (manifest.entries, manifest.epochs)
+            if isLastPieceLost { return draft }
             draft.producers = try parts.producers(after: last)
             if last.size < smallPieceBytes { draft.lastAborted = try parts.aborted(in: last) }
             return draft

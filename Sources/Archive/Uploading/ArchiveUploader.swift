@@ -142,12 +142,21 @@ package final class ArchiveUploader: Sendable {
                     }
                 }
             }
-        case .load(let head):
-            let query = ArchiveDraft.Query(smallPieceBytes: reader.sizes.smallPieceBytes)
-            reader.run(query, in: archive(head)) { [self] in ifSuccessful($0) { step(.loaded($0)) }
-            }
+        case .load(let head): load(head)
         case .cut(let offsets, let draft): cut(offsets, draft)
         case .publish(let draft, let head): publish(draft, head)
+        }
+    }
+
+    /// Uploads go on after a last piece that is lost.
+    private func load(_ head: ArchiveHead, isLastPieceLost: Bool = false) {
+        let query = ArchiveDraft.Query(
+            smallPieceBytes: reader.sizes.smallPieceBytes, isLastPieceLost: isLastPieceLost)
+        reader.run(query, in: archive(head)) { [self] result in
+            if case .failure(let error) = result, error.isLoss, !isLastPieceLost {
+                return load(head, isLastPieceLost: true)
+            }
+            ifSuccessful(result) { step(.loaded($0)) }
         }
     }
 
@@ -207,29 +216,8 @@ package final class ArchiveUploader: Sendable {
                     return finish(result.map { _ in .cut(nil, bytesLeft: 0) })
                 }
                 let event = UploadMachine.Event.cut(cut.draft, bytesLeft: cut.bytesLeft)
-                put(cut.key, cut.data) { finish($0.map { event }) }
+                uploads.put(cut.key, cut.data, in: keys) { finish($0.map { event }) }
             }
-        }
-    }
-
-    /// A directory takes writes while its file system is not mounted, and the next mount hides them. So there an
-    /// object counts only if the folder's identity is seen before and after it is written.
-    private func put(_ key: String, _ data: ObjectData, then: @escaping ArchiveCompletion<Void>) {
-        guard reader.store is DirectoryObjectStore else {
-            return uploads.put(key, data, then: then)
-        }
-        findIdentity { [self] before in
-            guard case .success = before else { return then(before) }
-            uploads.put(key, data) { [self] written in
-                guard case .success = written else { return then(written) }
-                findIdentity(then: then)
-            }
-        }
-    }
-
-    private func findIdentity(then: @escaping ArchiveCompletion<Void>) {
-        reader.store.get(keys.identity, range: 0..<1) { result in
-            then(result.map { _ in }.mapError { .store($0) })
         }
     }
 
@@ -242,7 +230,7 @@ package final class ArchiveUploader: Sendable {
             guard let object = objects.withLock({ $0.popFirst() }) else {
                 return step(.published(publication.draft))
             }
-            put(object.key, ObjectData(bytes: object.bytes)) { [self] in
+            uploads.put(object.key, ObjectData(bytes: object.bytes), in: keys) { [self] in
                 ifSuccessful($0) { again() }
             }
         }

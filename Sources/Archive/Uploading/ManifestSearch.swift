@@ -73,7 +73,7 @@ struct ManifestSearch: Sendable {
             && (epoch == manifest.lastEpoch || epoch == .none)
         // A sweep may be halfway through a manifest that was never committed.
         let isWhole = manifest.entries.allSatisfy {
-            $0.version <= head.version || listed.contains($0.name)
+            $0.version <= head.version || $0.isPlaceholder || listed.contains($0.name)
         }
         return manifest.end > head.nextOffset && extendsHead && isMet && isWhole
     }

@@ -40,7 +40,8 @@ struct PieceCutter {
         var (first, aborted) = (next, [AbortedTransaction]())
         // Only within the active segment. Compaction leaves that alone, and it is rolled by age, so a slow
         // topic's piece is not kept young for ever.
-        if isJoined, let last = draft.entries.last, last.size < sizes.smallPieceBytes,
+        if isJoined, draft.producers != nil, let last = draft.entries.last,
+            last.size < sizes.smallPieceBytes,
             last.start >= listing.segments[listing.segments.count - 1].base
         {
             (first, aborted) = (last.start, draft.lastAborted)

@@ -77,13 +77,9 @@ extension Log {
         under head: ArchiveHead, keepingBytes bytes: Int64, milliseconds: Int64,
         below bound: Offset = Offset(.max), now: Timestamp
     ) throws(LogError) -> Int {
-        var local = configuration
-        (local.cleanup, local.retentionBytes) = (.delete, bytes)
-        local.retentionMilliseconds = milliseconds
-        try storeArchiveFile()
-        guard let target = try prepareEviction(under: head, local, below: bound, now: now) else {
-            return 0
-        }
+        let end = try evictionEnd(
+            under: head, keepingBytes: bytes, milliseconds: milliseconds, below: bound, now: now)
+        guard let target = end else { return 0 }
         // From here on only the epochs and the snapshot at `target` tell of the evicted records.
         let isFlushed = try succeedsIfRoom { () throws(LogError) in try flush() }
         return try restructure { () throws(LogError) in
@@ -101,7 +97,19 @@ extension Log {
         }
     }
 
-    /// Where the log would start after the eviction. It rolls if the active segment is to go.
+    /// Where the log would start after `evict`; nil if that would delete nothing. It rolls if the active segment is
+    /// to go. Blocks.
+    package func evictionEnd(
+        under head: ArchiveHead, keepingBytes bytes: Int64, milliseconds: Int64,
+        below bound: Offset = Offset(.max), now: Timestamp
+    ) throws(LogError) -> Offset? {
+        var local = configuration
+        (local.cleanup, local.retentionBytes) = (.delete, bytes)
+        local.retentionMilliseconds = milliseconds
+        try storeArchiveFile()
+        return try prepareEviction(under: head, local, below: bound, now: now)
+    }
+
     private func prepareEviction(
         under head: ArchiveHead, _ local: LogConfiguration, below bound: Offset, now: Timestamp
     ) throws(LogError) -> Offset? {

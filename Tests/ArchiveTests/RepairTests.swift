@@ -1,0 +1,182 @@
+import ApusArchive
+import ApusLogEngine
+import ApusObjectStorage
+import ApusPrimitives
+import ApusRecordFormat
+import Testing
+
+@Suite("Checking and repairing an archive") struct RepairTests {
+    private static let everything = Offset.zero..<Offset(.max)
+
+    /// Eight pieces of three records, which were uploaded one by one, and no garbage.
+    private func leader() throws -> Leader {
+        let leader = try Leader(cacheBytes: 0)
+        for round in 0..<8 {
+            try leader.append(3, epoch: Int32(round / 3))
+            try leader.upload()
+        }
+        #expect(try leader.sweep() > 0)
+        return leader
+    }
+
+    @Test("each object is named if it is missing or damaged, and is replaced from the log")
+    func fromLog() throws {
+        for place in 0..<(try leader().scene.objects.keys().count) {
+            let leader = try leader()
+            let key = try leader.scene.objects.keys()[place]
+            if place.isMultiple(of: 2) { try leader.remove(key) } else { try leader.damage(key) }
+            #expect(try leader.check(Self.everything).losses.map(\.key) == [key])
+            let before = leader.head
+            try leader.repair()
+            #expect(leader.head.version == before.version + 1 && leader.head.size == before.size)
+            try leader.sweep()
+            #expect(try leader.check(Self.everything).losses.isEmpty)
+            #expect(try leader.offsets() == Array(0..<24))
+        }
+    }
+
+    @Test(
+        "a manifest or a page is rebuilt from the pieces alone", arguments: [".manifest", ".page"])
+    func fromPieces(ending: String) throws {
+        let leader = try leader()
+        for key in try leader.keys(ending) { try leader.remove(key) }
+        let pieces = try leader.keys(".piece")
+        try leader.repair(usesLog: false)
+        #expect(try leader.keys(".piece") == pieces)
+        #expect(try leader.offsets() == Array(0..<24))
+        let epochs = try finished { leader.reader.installation(of: leader.archive, then: $0) }
+            .epochs
+        #expect(epochs.map(\.epoch.rawValue) == [0, 1, 2])
+    }
+
+    @Test("a piece that may be garbage is copied, so a sweep under an older head does no harm")
+    func doubtfulPiece() throws {
+        let leader = try leader()
+        try leader.append(3, epoch: 2)
+        // Two leaders store the same records under one version, and the second one commits.
+        _ = try leader.poll()
+        leader.elect()
+        try leader.upload()
+        let (base, twins) = (leader.archive, try leader.keys(".piece").suffix(2))
+        try leader.append(3, epoch: 2)
+        try leader.upload()
+        try leader.remove(leader.archive.key(leader.archive.manifestName))
+        try leader.repair(usesLog: false)
+        _ = try finished { leader.reader.sweep(base: base, then: $0) }
+        #expect(try leader.offsets() == Array(0..<30))
+        try leader.sweep()
+        #expect(try Set(leader.keys(".piece")).isDisjoint(with: twins))
+    }
+
+    @Test("offsets that nothing has fail their reads, and come back with their piece")
+    func placeholder() throws {
+        let leader = try leader()
+        let piece = try leader.keys(".piece")[7]
+        let saved = try finished { leader.scene.objects.get(piece, range: 0..<1 << 20, then: $0) }
+        for key in try [piece] + leader.keys(".manifest") { try leader.remove(key) }
+        try leader.repair(usesLog: false)
+        #expect(try leader.check().losses.map(\.offsets) == [Offset(21)..<Offset(24)])
+        #expect(failure { _ = try leader.read(from: 21) }.contains("has no object"))
+        try leader.append(3, epoch: 2)
+        try leader.upload()
+        try finished { leader.scene.objects.put(piece, saved, then: $0) }
+        #expect(try leader.sweep() == 0)
+        try leader.repair(usesLog: false)
+        #expect(try leader.offsets() == Array(0..<27))
+    }
+
+    @Test("a damaged piece stays until it is skipped, which keeps its sound batches")
+    func skippedDamage() throws {
+        let leader = try leader()
+        try leader.damage(try leader.keys(".piece")[2], at: 260)
+        let before = leader.head
+        try leader.repair(usesLog: false)
+        #expect(leader.head == before)
+        try leader.repair(usesLog: false, skipping: Self.everything)
+        #expect(try leader.check(Self.everything).losses.isEmpty)
+        #expect(try leader.offsets() == Array(0..<24))
+        let counts = try (6..<9).map {
+            try RecordBatchHeader(reading: leader.read(from: $0).records)
+        }
+        #expect(counts.map(\.recordCount) == [1, 0, 1])
+    }
+
+    @Test("a transaction whose abort marker is skipped stays aborted", arguments: [false, true])
+    func skippedAbort(isManifestLost: Bool) throws {
+        let leader = try Leader(cacheBytes: 0)
+        let (producer, now) = (ProducerID(7), leader.scene.clock.wall())
+        var builder = RecordBatchBuilder(
+            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: 0),
+            isTransactional: true)
+        builder.append(timestamp: now, key: nil, value: Bytes([UInt8](repeating: 1, count: 300)))
+        try leader.log.append(builder.build(), leaderEpoch: LeaderEpoch(0), now: now)
+        try leader.upload()
+        var marker = RecordBatchBuilder(
+            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: -1),
+            isTransactional: true, isControl: true)
+        marker.append(.endTransaction(.abort, coordinatorEpoch: 0), timestamp: now)
+        try leader.log.append(marker.build(), leaderEpoch: LeaderEpoch(0), now: now)
+        try leader.upload()
+        try leader.remove(try leader.keys(".piece")[1])
+        if isManifestLost {
+            for key in try leader.keys(".manifest") { try leader.remove(key) }
+            try leader.repair(usesLog: false)
+        }
+        #expect(failure { _ = try leader.read(from: 0) }.contains("has no object"))
+        try leader.repair(usesLog: false, skipping: Self.everything)
+        #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    @Test("an eviction is confirmed only up to a loss, and not at all by a store that fails")
+    func confirming() throws {
+        let leader = try leader()
+        func confirm(_ offsets: Range<Offset>) throws -> Offset {
+            try finished {
+                ArchiveCheck.confirm(offsets, in: leader.archive, leader.reader, then: $0)
+            }
+            .soundEnd
+        }
+        try leader.remove(try leader.keys(".piece")[3])
+        #expect(try confirm(Offset(0)..<Offset(5)) == Offset(6))
+        #expect(try confirm(Offset(0)..<Offset(24)) == Offset(9))
+        #expect(try confirm(Offset(12)..<Offset(24)) == Offset(24))
+        leader.scene.objects.fail { $0.contains(".piece") }
+        #expect(failure { _ = try confirm(Offset(0)..<Offset(5)) } == "the bucket is away")
+    }
+}
+
+extension Leader {
+    fileprivate func keys(_ ending: String) throws -> [String] {
+        try scene.objects.keys().filter { $0.hasSuffix(ending) }
+    }
+
+    fileprivate func remove(_ key: String) throws {
+        try finished { scene.objects.delete(key, then: $0) }
+    }
+
+    fileprivate func damage(_ key: String, at position: Int = 20) throws {
+        try scene.flip("/bucket/" + key, at: position)
+    }
+
+    @discardableResult fileprivate func sweep() throws -> Int {
+        try finished { reader.sweep(base: archive, then: $0) }
+    }
+
+    fileprivate func check(_ downloaded: Range<Offset> = .zero..<Offset.zero) throws
+        -> ArchiveFindings
+    {
+        var check = ArchiveCheck(archive)
+        check.downloaded = downloaded
+        return try finished { check.run(reader, then: $0) }
+    }
+
+    fileprivate func repair(usesLog: Bool = true, skipping: Range<Offset> = .zero..<Offset.zero)
+        throws
+    {
+        let findings = try check(.zero..<head.end)
+        var repair = ArchiveRepair(findings, log: usesLog ? log : nil, topic: "t", uploads)
+        repair.skipped = skipping
+        guard let proposal = try finished({ repair.run(then: $0) }) else { return }
+        head = try #require(head.repaired(by: proposal))
+    }
+}
