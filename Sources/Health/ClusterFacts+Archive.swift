@@ -21,8 +21,24 @@ extension ClusterFacts {
                     sentence: "the restore of folder \(restore.name) has not finished; "
                         + "apus archive restore --execute completes it"))
         }
-        return found
-            + troubles.sorted { $0.broker < $1.broker }.compactMap { lag($1, of: $0) }
+        let byBroker = troubles.sorted { $0.broker < $1.broker }
+        return found + losses(among: byBroker.flatMap(\.troubles))
+            + byBroker.flatMap { [lag($1, of: $0), failingReads($1, of: $0)].compactMap(\.self) }
+    }
+
+    /// Several replicas may know of the same one.
+    private func losses(among all: [BrokerTrouble]) -> [Finding] {
+        var seen: Set<ExactString> = []
+        return all.filter { $0.kind == .archiveLoss && seen.insert($0.name.exact).inserted }
+            .map { Finding(label: "objects lost", subject: "Archive", sentence: $0.name) }
+    }
+
+    /// A problem once it has lasted for half a minute.
+    private func failingReads(_ all: [BrokerTrouble], of broker: BrokerID) -> Finding? {
+        guard let failure = all.first(where: { $0.kind == .archiveReadsFail }) else { return nil }
+        return Finding(
+            severity: failure.number >= 30 ? .problem : .warning, label: "archive reads fail",
+            subject: "Broker \(broker)", sentence: "broker \(broker) \(failure.name)")
     }
 
     /// A problem if the bucket fails and records are late. Either alone is a warning.

@@ -79,6 +79,7 @@ extension BrokerTrouble {
         return switch kind {
         case .incompleteReplica, .lostRecords, .underMinimum, .unreachableBroker: nil
         case .archiveFails, .archiveLags, .archiveHalted, .restoreUnfinished: nil
+        case .archiveLoss, .archiveReadsFail: nil
         case .stalled:
             finding(
                 .problem, "stalled",

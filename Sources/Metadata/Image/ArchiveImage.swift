@@ -215,4 +215,6 @@ package enum ArchiveAction: Int8, Sendable {
     case append
     /// Commits a later version, which the metadata once had and has lost.
     case adopt
+    /// Commits the next version with the same `end`, which replaces lost objects. Any replica may ask for it.
+    case repair
 }

@@ -91,6 +91,7 @@ extension APIKey {
     package static let alterArchiveFolder = APIKey(rawValue: 122)
     package static let manageArchive = APIKey(rawValue: 123)
     package static let keeperTask = APIKey(rawValue: 124)
+    package static let verifyArchive = APIKey(rawValue: 125)
 
     /// The names of those that are defined but not used by any code.
     static let unused: [Int16: String] = [
@@ -369,6 +370,9 @@ extension APIDescription {
             listeners: [.broker]),
         APIDescription(
             KeeperTaskRequest.self, name: "KeeperTask",
+            listeners: [.broker]),
+        APIDescription(
+            VerifyArchiveRequest.self, name: "VerifyArchive",
             listeners: [.broker]),
     ]
 }

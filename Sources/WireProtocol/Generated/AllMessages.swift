@@ -182,6 +182,8 @@ package enum AllMessages {
         ("ManageArchiveResponse", ManageArchiveResponse.self),
         ("KeeperTaskRequest", KeeperTaskRequest.self),
         ("KeeperTaskResponse", KeeperTaskResponse.self),
+        ("VerifyArchiveRequest", VerifyArchiveRequest.self),
+        ("VerifyArchiveResponse", VerifyArchiveResponse.self),
         ("RegisterBrokerRecord", RegisterBrokerRecord.self),
         ("UnregisterBrokerRecord", UnregisterBrokerRecord.self),
         ("TopicRecord", TopicRecord.self),

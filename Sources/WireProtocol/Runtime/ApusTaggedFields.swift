@@ -107,6 +107,10 @@ package struct BrokerTrouble: Sendable, Equatable {
         case archiveFails
         /// The name is the bytes that wait for the bucket, and the number the seconds that they have.
         case archiveLags
+        /// The name is a sentence on what the bucket has lost.
+        case archiveLoss
+        /// The name says what cannot be read and why, and the number for how many seconds reads have failed.
+        case archiveReadsFail
         // The name is the cluster's folder in the bucket.
         case archiveHalted, restoreUnfinished
         // These have neither.

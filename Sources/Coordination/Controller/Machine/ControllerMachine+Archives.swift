@@ -37,6 +37,8 @@ extension ControllerMachine {
     }
 
     /// The topic's archive, if the change is for it and the sender leads the partition.
+    ///
+    /// A repair changes no record and needs the next version, so a follower may make it too.
     private func archive(
         of change: AlterArchivesRequest.Change, for sender: BrokerID
     ) throws(Refusal) -> TopicArchive {
@@ -48,6 +50,9 @@ extension ControllerMachine {
         }
         guard let archive = topic.archive, archive.id == change.archiveId else {
             throw Refusal(.invalidUpdateVersion, "The archive has been dropped.")
+        }
+        if change.action == ArchiveAction.repair.rawValue, partition.replicas.contains(sender) {
+            return archive
         }
         guard partition.leader == sender, partition.leaderEpoch.rawValue == change.leaderEpoch
         else { throw Refusal(.fencedLeaderEpoch, "The sender does not lead in this epoch.") }
@@ -69,7 +74,10 @@ extension ControllerMachine {
                 oldest: asked.oldest)
             return before?.trimming(trim) ?? ArchiveHead(archive: asked.archive, start: asked.start)
         }
-        guard let after = before?.appending(asked, mayJump: action == .adopt) else {
+        let next =
+            action == .repair
+            ? before?.repaired(by: asked) : before?.appending(asked, mayJump: action == .adopt)
+        guard let after = next else {
             throw Refusal(.invalidUpdateVersion, "The head has changed meanwhile.")
         }
         guard after == before || image.archiveFolder?.isWritable == true else {
