@@ -5,6 +5,9 @@ package import ApusPrimitives
 ///
 /// An object is written under a temporary name, synced and renamed, so a crash never leaves a part of
 /// it. A listing removes the temporary files that have been left for a day.
+///
+/// A volume that ignores case cannot hold two keys that differ only in case. There `put` refuses the second
+/// spelling, `delete` leaves the first alone, and `get` finds the object under both.
 public final class DirectoryObjectStore: ObjectStore {
     private let root: String
     private let world: World
@@ -33,7 +36,15 @@ public final class DirectoryObjectStore: ObjectStore {
 
     /// See `ObjectStore`.
     public func put(_ key: String, _ data: ObjectData, then: @escaping Completion<Void>) {
-        run("write", key, then) { () throws(FileError) in
+        let finish: Completion<String?> = { [location] result in
+            guard case .success(let other?) = result else { return then(result.map { _ in }) }
+            let reason =
+                "cannot write \(key.printable) in \(location): the volume ignores case, and has "
+                + "\(other.printable) already"
+            then(.failure(ObjectStoreError(.refused, reason)))
+        }
+        run("write", key, finish) { () throws(FileError) -> String? in
+            if let other = try self.otherSpelling(of: key) { return other }
             do throws(FileError) {
                 try self.write(data, to: key)
             } catch {
@@ -41,6 +52,7 @@ public final class DirectoryObjectStore: ObjectStore {
                 guard error.isMissing else { throw error }
                 try self.write(data, to: key)
             }
+            return nil
         }
     }
 
@@ -73,6 +85,7 @@ public final class DirectoryObjectStore: ObjectStore {
     public func delete(_ key: String, then: @escaping Completion<Void>) {
         run("delete", key, then) { () throws(FileError) in
             let files = self.world.files
+            guard try self.otherSpelling(of: key) == nil else { return }
             do throws(FileError) { try files.remove(self.root + "/" + key) } catch {
                 if error.isMissing { return }
                 throw error
@@ -118,6 +131,29 @@ public final class DirectoryObjectStore: ObjectStore {
     private func directories(of key: String) -> [String] {
         let parts = key.keyParts
         return parts.indices.reversed().map { ([root] + parts[..<$0]).joined(separator: "/") }
+    }
+
+    /// The stored key or folder that the volume takes for this key or one of its folders, although it is spelt
+    /// differently. A volume that respects case has none, and costs one look at each part.
+    private func otherSpelling(of key: String) throws(FileError) -> String? {
+        let (files, parts) = (world.files, key.keyParts)
+        for (index, name) in parts.enumerated() {
+            let directory = ([root] + parts[..<index]).joined(separator: "/")
+            let lower = name.lowercased()
+            let changed = name == lower ? name.uppercased() : lower
+            guard changed != name, (try? files.attributes(directory + "/" + changed)) != nil,
+                try files.attributes(directory + "/" + name) != nil
+            else { continue }
+            let names: [String]
+            do throws(FileError) { names = try files.list(directory) } catch {
+                if error.isMissing { return nil }
+                throw error
+            }
+            if !names.contains(name), let other = names.first(where: { $0.lowercased() == lower }) {
+                return (parts[..<index] + [other]).joined(separator: "/")
+            }
+        }
+        return nil
     }
 
     private func write(_ data: ObjectData, to key: String) throws(FileError) {

@@ -34,6 +34,7 @@ struct BackupWriter {
     /// - Parameter history: nil unless it has the new manifest's run.
     mutating func write(_ snapshot: StoreSnapshot, _ history: BackupHistory?) throws {
         if let history { try put(history.encoded, at: BackupHistory.fileName) }
+        try createDirectories(named: snapshot.partitions.map(\.name))
         for partition in snapshot.partitions { try write(partition) }
         try put(snapshot.catalog.encoded, at: TopicCatalog.fileName)
         for kind in [OffsetCheckpoint.recoveryPoint, .highWatermark, .logStart, .cleaner] {
@@ -47,6 +48,19 @@ struct BackupWriter {
         ] {
             try copyIfPresent(name)
         }
+    }
+
+    /// Refuses a volume that takes one of the names for another, of this backup or the last.
+    private func createDirectories(named names: [String]) throws {
+        for name in names { try files.createDirectory(target + "/" + name) }
+        let stored = try files.list(target)
+        let exact = Set(stored)
+        guard let name = names.first(where: { !exact.contains($0) }) else { return }
+        let other = stored.first { $0.lowercased() == name.lowercased() } ?? "another name"
+        throw LogStoreError.io(
+            path: target,
+            reason: "cannot back up to \"\(target)\": its volume ignores case, so \(name) would "
+                + "replace \(other)")
     }
 
     private static func checkpoint(
@@ -64,7 +78,6 @@ struct BackupWriter {
         if try isOfAnotherTopic(partition) {
             previous = previous.filter { !$0.key.hasPrefix(prefix) }
         }
-        try files.createDirectory(target + "/" + partition.name)
         for number in partition.listing.segments.indices {
             try writeSegment(number, of: partition)
         }
@@ -92,7 +105,6 @@ struct BackupWriter {
             guard try files.attributes(path) != nil else { return nil }
             return try files.readAll(path, limit: Self.sizeLimit)
         }
-        guard try files.attributes(target + "/" + partition.name) != nil else { return false }
         return try metadata(in: target) != metadata(in: source)
     }
 

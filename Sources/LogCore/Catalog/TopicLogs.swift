@@ -52,14 +52,6 @@ struct TopicLogs {
         for partition in partitions where directory.log(partition) != nil {
             try directory.deleteLog(partition)
         }
-        let files = directory.context.files
-        try directory.context.writing { () throws(FileError) in
-            for folder in partitions.map({ directory.path + "/\($0)" })
-            where try files.attributes(folder) != nil {
-                for name in try files.list(folder) { try files.remove(folder + "/" + name) }
-                try files.removeDirectory(folder)
-            }
-        }
-        try directory.context.synchronizeNames(in: directory.path)
+        try directory.removeUnusedDirectories(of: partitions)
     }
 }

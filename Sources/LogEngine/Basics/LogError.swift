@@ -11,7 +11,7 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     case lockedByAnotherProcess(path: String)
     /// The path given for a log directory is a partition's directory.
     case directoryOfPartition(String)
-    /// An embedded store has left the directory in a state that this owner cannot use.
+    /// An embedded store, or somebody else, has left the directory in a state that this owner cannot use.
     case unusableDirectory(String, reason: String)
     /// Flushed bytes are damaged. Nothing was truncated.
     case corrupt(file: String, position: Int, reason: String)
@@ -39,6 +39,8 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
     /// A marker from a coordinator that has been replaced.
     case transactionCoordinatorFenced(ProducerID, current: Int32, found: Int32)
     case logExists(TopicPartition)
+    /// The volume ignores case, and the log's directory would be that of another log.
+    case differsOnlyInCase(TopicPartition, from: TopicPartition)
     case noSuchLog(TopicPartition)
     /// The log was closed or deleted while the caller held it.
     case closed(TopicPartition)
@@ -90,6 +92,9 @@ package enum LogError: Error, Sendable, CustomStringConvertible {
             "transaction marker for producer \(producer) of coordinator epoch \(found), "
                 + "the log has seen \(current)"
         case .logExists(let partition): "log \(partition) already exists"
+        case .differsOnlyInCase(let partition, let other):
+            "log \(partition) cannot be created: the volume ignores case, so it would replace log "
+                + "\(other). Give the topic another name"
         case .noSuchLog(let partition): "no log \(partition)"
         case .closed(let partition): "log \(partition) is closed"
         case .cleaningAbandoned(let reason): "cleaning aborted: \(reason)"

@@ -29,7 +29,9 @@ extension LogDirectory {
     /// Creates all of these logs or none, with shared syncs. Their directories and topic ids are on
     /// disk when this returns.
     ///
-    /// An error may leave unused directories, which the next attempt reuses.
+    /// It never replaces records. An error may leave unused directories, which the next attempt reuses.
+    ///
+    /// - Throws: `logExists`; `differsOnlyInCase`; `unusableDirectory` if one of that name has records; `io`.
     package func createLogs(_ new: [NewLog]) throws(LogError) -> [Log] {
         // Opening many existing topics calls this with nothing, once for each.
         if new.isEmpty { return [] }
@@ -43,6 +45,7 @@ extension LogDirectory {
                 guard isLocked else { throw .closed(partition) }
                 guard self.log(partition) == nil else { throw .logExists(partition) }
             }
+            try requireFreeNames(of: new.map(\.partition))
             // The checkpoints may still list deleted logs with these names.
             try checkpoints.forget(new.map(\.partition), context)
             try context.writing { () throws(FileError) in

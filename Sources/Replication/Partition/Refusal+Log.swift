@@ -20,7 +20,8 @@ extension Refusal {
             case .awaitsArchive: .notLeaderOrFollower
             case .syncRefused: .requestTimedOut
             case .io, .offline, .lockedByAnotherProcess, .directoryOfPartition, .corrupt,
-                .logExists, .invalidTopicName, .offsetsExhausted, .unexpectedAppendOffset,
+                .logExists, .differsOnlyInCase, .invalidTopicName, .offsetsExhausted,
+                .unexpectedAppendOffset,
                 .unexpectedEndOffset,
                 .cleaningAbandoned, .unusableDirectory:
                 .kafkaStorageError

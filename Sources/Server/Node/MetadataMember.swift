@@ -95,7 +95,7 @@ final class MetadataMember: Sendable {
         }
         controller = ControllerDriver(
             quorum: quorum, feed: feed, world: world,
-            settings: ControllerSettings(configuration, features),
+            settings: ControllerSettings(configuration, features, storage),
             schema: DeclaredSettings(broker: configuration),
             intervals: configuration.controllerIntervals,
             ownBroker: configuration.roles.contains(.broker) ? configuration.nodeID : nil,
@@ -172,7 +172,9 @@ final class MetadataMember: Sendable {
 }
 
 extension ControllerSettings {
-    fileprivate init(_ configuration: BrokerConfiguration, _ features: InitialFeatures) {
+    fileprivate init(
+        _ configuration: BrokerConfiguration, _ features: InitialFeatures, _ storage: Storage
+    ) {
         self.init(
             defaultPartitionCount: configuration.defaultPartitions,
             defaultReplicationFactor: configuration.defaultReplicationFactor,
@@ -183,6 +185,7 @@ extension ControllerSettings {
             initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all(withArchives: true))
         isAlone = !configuration.canHavePeers
+        volumeIgnoresCase = storage.directories.contains { (try? $0.ignoresCase) == true }
     }
 }
 

@@ -22,7 +22,7 @@ extension ControllerMachine {
         let duplicates = repeated(in: request.topics.lazy.map(\.name.exact))
         let tooMany = tooManyPartitions(in: request)
         var answered: Set<ExactString> = []
-        var planned = PlannedNames()
+        var planned = PlannedNames(byLowercase: namesByLowercase)
         for topic in request.topics where answered.insert(topic.name).inserted {
             do throws(Refusal) {
                 if duplicates.contains(topic.name) {
@@ -81,10 +81,21 @@ extension ControllerMachine {
     /// Topics of the same request that will exist if it is committed.
     private struct PlannedNames {
         var byConfusionKey: [ExactString: String] = [:]
+        /// Also has the topics that exist. nil unless the volume ignores case.
+        var byLowercase: [ExactString: String]?
 
         mutating func add(_ name: String) {
             if let key = TopicName.confusionKey(of: name) { byConfusionKey[key] = name }
+            byLowercase?[name.lowercased().exact] = name
         }
+    }
+
+    /// The topics that exist, and those that the cluster creates for itself. nil unless the volume ignores case.
+    private var namesByLowercase: [ExactString: String]? {
+        guard settings.volumeIgnoresCase else { return nil }
+        let own = settings.internalTopics.map(\.name) + [TopicName.clusterMetadata]
+        let all = own + image.topicsByName.map(\.name)
+        return Dictionary(all.map { ($0.lowercased().exact, $0) }) { first, _ in first }
     }
 
     private func checkNewName(_ name: String, _ planned: PlannedNames) throws(Refusal) {
@@ -106,6 +117,12 @@ extension ControllerMachine {
                 .invalidTopicException,
                 "Topic '\(name)' collides with topic '\(confusable)': '.' and '_' are the same in "
                     + "the names of metrics.")
+        }
+        if let other = planned.byLowercase?[name.lowercased().exact], other.exact != name.exact {
+            throw Refusal(
+                .invalidTopicException,
+                "Topic '\(name)' collides with topic '\(other)': the log directories are on a volume "
+                    + "that ignores case.")
         }
     }
 

@@ -66,6 +66,8 @@ package struct ControllerSettings: Sendable {
     package let topicDeletionEnabled: Bool
     /// The cluster is one process, which no other node can reach.
     package var isAlone = false
+    /// A volume of this node ignores case. Those of the brokers are taken to be alike.
+    package var volumeIgnoresCase = false
     /// What the coordinators' topics are to be like, once there are enough brokers.
     package let internalTopics: [CoordinatorTopic]
     /// The level that a new cluster starts at.
