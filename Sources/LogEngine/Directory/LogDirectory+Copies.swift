@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// Moves a log here from another log directory. As in Kafka, the copy is filled in a directory whose
 /// name ends with `-future`, which the next start removes. It gets its partition's name when it is
@@ -78,10 +78,31 @@ extension LogDirectory {
         }
     }
 
-    /// Removes a copy that is not wanted any more.
-    package func discard(_ copy: Log) {
+    /// Removes a copy that is not wanted any more. If the directory of its `source` has failed, the copy may be
+    /// all that is left, so it stays for the next start to judge.
+    package func discard(_ copy: Log, of source: Log) {
         let directory = copy.state.withLock { $0.directory }
         copy.shut()
+        if source.context.isOffline { return }
         context.removals.add(.directory(directory), due: context.world.clock.monotonic())
+    }
+
+    /// Keeps the unfinished copies of these partitions as `-stray` directories, because their originals are
+    /// missing. Call it at the start, before deleted files are removed. A failure takes the directory offline.
+    package func setAsideCopies(of partitions: Set<TopicPartition>) {
+        if partitions.isEmpty { return }
+        try? context.committing { () throws(FileError) in
+            for name in try context.files.list(path) where name.hasSuffix("-future") {
+                let isWanted = { PartitionDirectoryName.isCopyName(name, of: $0) }
+                guard let partition = partitions.filter(isWanted).min() else { continue }
+                let kept = path + "/" + name.dropLast("future".utf8.count) + "stray"
+                try context.files.rename(path + "/" + name, to: kept)
+                try context.files.synchronizeDirectory(path)
+                context.world.log(
+                    .warn,
+                    "log \(partition) is missing, so what a move had copied of it is kept in \(kept)"
+                )
+            }
+        }
     }
 }

@@ -64,6 +64,11 @@ package enum PartitionDirectoryName: Equatable {
         name(of: partition, unique, ending: "-future")
     }
 
+    static func isCopyName(_ name: String, of partition: TopicPartition) -> Bool {
+        let unique = 32 + "-future".utf8.count
+        return name.dropLast(unique) == copyName(of: partition, unique: .zero).dropLast(unique)
+    }
+
     /// Where a log without a topic is kept. It parses as `other`.
     static func strayName(of partition: TopicPartition, unique: UUID128) -> String {
         name(of: partition, unique, ending: "-stray")

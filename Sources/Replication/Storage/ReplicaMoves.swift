@@ -213,7 +213,7 @@ package final class ReplicaMoves: Sendable {
         }
         shown.withLock { $0.future = (move.target, copy) }
         let finish: Completion = { [self] failure in
-            if failure != nil { move.target.discard(copy) }
+            if failure != nil { move.target.discard(copy, of: source) }
             shown.withLock { $0.future = nil }
             // After a truncation, the source may lack the next batch, or have one that overlaps the copy.
             if case .failed = failure, let count = try? source.truncationCount, count != truncations

@@ -246,6 +246,9 @@ extension Storage {
     }
 
     /// Logs of partitions that were given to other brokers while this one was away.
+    ///
+    /// A log with a later leader epoch than its partition's is not among them. The metadata is then older than
+    /// the log, as after a restore, and the brokers that it names may lack the records.
     func movedLogs(
         _ image: MetadataImage, node: BrokerID
     ) -> [(partition: TopicPartition, topicID: TopicID)] {
@@ -253,7 +256,8 @@ extension Storage {
             guard let partition = image.topic(log.topicID)?[log.topicPartition.partition] else {
                 return false
             }
-            return partition.directory(on: node) == nil
+            guard partition.directory(on: node) == nil else { return false }
+            return (try? log.latestEpoch) ?? LeaderEpoch.none <= partition.leaderEpoch
         }.map { ($0.topicPartition, $0.topicID) }
     }
 

@@ -81,6 +81,8 @@ struct ReplicaSurvey {
             }
         }
         storage.withhold(withheld)
+        let onlyReplicas = Set(offline.values.joined()).subtracting(refilled)
+        for directory in storage.directories { directory.setAsideCopies(of: onlyReplicas) }
         if Self.lacksRecords(storage, image, node: node) { storage.noteLoss() }
         if image.metadataVersion.recordsDirectories { return }
         assignments = [:]
