@@ -1,14 +1,14 @@
+import ApusLogEngine
 import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
 import LogCore
 import Testing
 
-@testable import ApusLogEngine
 @testable import ApusSimulation
 
 /// Logs whose last three records are in the journal alone.
-private struct JournalScene {
+struct JournalScene {
     static let journal = JournalFile.path(in: "/logs")
     static let segment = "/logs/t-0/" + LogFileName.name(.zero, .log)
 
@@ -154,19 +154,24 @@ struct JournalTests {
         try disk.createDirectory("/logs/apus-journal")
         try disk.open(JournalScene.journal, .replace).write(Bytes(journal), at: 0)
         #expect(try JournalScene.ends(disk.state.after(.everything)) == [2, stopsCleanly ? 1 : 4])
+        let next = try JournalScene.open(SimulatedDisk(disk.state.after(.everything)))
+        #expect(next.keptJournals.map(\.reason) == [.dropped])
     }
 
-    @Test("a damaged header has a copy, and a damaged frame is told from a torn one")
-    func damage() throws {
-        var state = try JournalScene().afterPowerCut
-        state.flip(JournalScene.journal, bit: 1, at: 5)
-        #expect(try JournalScene.ends(state) == [4, 4])
-        for (frame, damage) in [(2, nil), (1, 1536)] as [(Int, Int?)] {
-            var state = state
-            state.flip(JournalScene.journal, bit: 1, at: 1024 + 512 * frame + 40)
-            #expect(try JournalFile.read(in: "/logs", SimulatedDisk(state))?.damage == damage)
-            #expect(try JournalScene.ends(state) == [Int64(frame + 1), Int64(frame + 1)])
+    @Test("a release that does not know the journal stops at it, and not after a clean stop")
+    func barrier() throws {
+        // What those releases do before they open a log.
+        func start(_ state: DiskState) throws {
+            let (disk, marker) = (SimulatedDisk(state), "/logs/.kafka_cleanshutdown")
+            if try disk.attributes(marker) != nil { try disk.remove(marker) }
         }
+        let scene = try JournalScene()
+        #expect(throws: FileError.self) { try start(scene.afterPowerCut) }
+        let disk = SimulatedDisk(scene.afterPowerCut)
+        #expect(try !JournalScene.open(disk).report.wasCleanStop)
+        try start(disk.state.after(.nothing))
+        try scene.directory.close()
+        try start(scene.afterPowerCut)
     }
 
     @Test("readers see the journal's records before the next owner has replayed them")

@@ -68,9 +68,9 @@ extension LogStore {
 
         /// A partition that lost records which had not been synced, or that is damaged.
         public struct Finding: Sendable, CustomStringConvertible {
-            /// The topic's name.
+            /// The topic's name. It is empty for the journal, which has records of all topics.
             public let topic: String
-            /// The partition's number.
+            /// The partition's number; 0 for the journal.
             public let partition: Int
             /// Records that had been synced are not what was written, or are gone. Otherwise only
             /// an unfinished end was cut off.
@@ -84,7 +84,13 @@ extension LogStore {
 extension LogStore.Recovery {
     init(_ report: RecoveryReport) {
         wasClosedCleanly = report.wasCleanStop || report.isNew
-        findings = report.findings.map { finding in
+        let journal = report.keptJournal.map {
+            Finding(
+                topic: "", partition: 0, isDamage: true,
+                description: "the journal could not be replayed whole, so synced records may be "
+                    + "lost: it is kept in \($0.path)")
+        }
+        let logs: [Finding] = report.findings.map { finding in
             let isDamage =
                 switch finding.kind {
                 case .damaged, .missing, .endsBelowRecoveryPoint: true
@@ -95,6 +101,7 @@ extension LogStore.Recovery {
                 partition: Int(finding.partition.partition.rawValue), isDamage: isDamage,
                 description: finding.description)
         }
+        findings = logs + (journal.map { [$0] } ?? [])
     }
 
     /// What opening the directory found, and after an unclean stop what `TornCopyCheck` finds.

@@ -1,5 +1,4 @@
 internal import ApusPrimitives
-internal import ApusRecordFormat
 internal import Synchronization
 
 /// Makes the appends to many logs of a directory durable with one sync, of a file that holds copies of them.
@@ -13,6 +12,7 @@ internal import Synchronization
 /// 2. While a segment has entries, it is only appended to. Whoever truncates, rewrites, renames or removes
 ///    it first keeps new entries out (`Flushable.admitToJournal`), and then calls `release`.
 /// 3. Entries end only all at once, in `retire`: their segments are synced, and then the next generation.
+/// 4. While there are entries, the barrier (`CleanShutdownMarker`) keeps out releases that would ignore them.
 ///
 /// States: *absent*, until a round has tails of two logs; *open*; *closed*, for good.
 /// Inputs: a round's tails, `release`, housekeeping, the directory's close.
@@ -54,7 +54,8 @@ final class Journal: Sendable {
     /// A longer tail is synced in its segment, because writing it twice costs more than that sync.
     private static let longestTail = 256 << 10
     private static let longestFrame = 4 << 20
-    /// The file doubles until it grows by this much at a time.
+    /// The room for frames doubles until it grows by `longestStep` at a time.
+    private static let shortestStep = 1024
     private static let longestStep = 1 << 20
 
     private let context: DirectoryContext
@@ -110,13 +111,7 @@ final class Journal: Sendable {
     private static func batches(of tail: SegmentTail) -> Bytes? {
         guard let bytes = try? tail.file.read(count: tail.range.count, at: tail.range.lowerBound)
         else { return nil }
-        var batches = RecordBatches(bytes)
-        do throws(BatchError) {
-            while let batch = try batches.next() { try batch.validate(from: .log) }
-        } catch {
-            return nil
-        }
-        return batches.position == bytes.count ? bytes : nil
+        return JournalFile.areSoundBatches(bytes) ? bytes : nil
     }
 
     /// Returns false if `retire` could not sync the segment.
@@ -170,13 +165,14 @@ final class Journal: Sendable {
 
     /// The file and its name are on disk afterwards, unless room or descriptors are short.
     private func create(_ state: inout State) throws(LogError) {
-        guard allowedSize >= 2 * JournalFile.firstFrame else { return }
+        guard allowedSize >= JournalFile.firstFrame + Self.shortestStep else { return }
         let directory = context.path + "/" + JournalFile.directoryName
         let generation = context.world.random.next()
         var created: OpenFile?
         state.mayExist = true
         _ = try succeedsUnlessShort { () throws(FileError) in
             let syncs = SharedSyncs(world: context.world, volume: try files.volume(context.path))
+            try CleanShutdownMarker.createBarrier(in: context.path, files)
             try files.createDirectory(directory)
             let file = try files.open(JournalFile.path(in: context.path), .replace)
             try file.write(JournalFile.header(generation: generation), at: 0)
@@ -206,7 +202,8 @@ final class Journal: Sendable {
         guard let open = state.open else { return false }
         let needed = open.end + count
         if needed <= open.size { return true }
-        let size = min(max(needed, open.size + min(open.size, Self.longestStep)), allowedSize)
+        let step = min(open.size - JournalFile.firstFrame + Self.shortestStep, Self.longestStep)
+        let size = min(max(needed, open.size + step), allowedSize)
         guard needed <= size else { return false }
         let isGrown = try succeedsUnlessShort { () throws(FileError) in
             try open.file.write(
@@ -259,14 +256,18 @@ final class Journal: Sendable {
         state = State()
     }
 
-    /// Durably removes a journal whose segments are synced.
+    /// Durably removes a journal whose segments are synced, and the barrier.
     static func remove(from context: DirectoryContext) throws(LogError) {
         try context.committing { () throws(FileError) in
-            let directory = context.path + "/" + JournalFile.directoryName
-            guard try context.files.attributes(directory) != nil else { return }
-            try context.files.removeIfPresent([JournalFile.path(in: context.path)])
-            try context.files.removeDirectory(directory)
-            try context.files.synchronizeDirectory(context.path)
+            let (files, directory) = (context.files, context.path + "/" + JournalFile.directoryName)
+            let exists = try files.attributes(directory) != nil
+            if exists {
+                try files.removeIfPresent([JournalFile.path(in: context.path)])
+                try files.removeDirectory(directory)
+            }
+            if try CleanShutdownMarker.removeBarrier(in: context.path, files) || exists {
+                try files.synchronizeDirectory(context.path)
+            }
         }
     }
 

@@ -58,6 +58,11 @@ extension LogDirectory {
         return Array(names.prefix(100))
     }
 
+    /// The first hundred journals that were kept here and not removed since. Blocks.
+    package var keptJournals: [KeptJournal] {
+        Array(((try? KeptJournal.list(in: path, context.world.files)) ?? []).prefix(100))
+    }
+
     package var failsReads: Bool { isRecent(context.recentFailures.withLock { $0.read }) }
 
     /// A write has failed for lack of space, and either that was lately or the disk has next to none. Blocks.

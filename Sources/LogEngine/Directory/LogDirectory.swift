@@ -52,7 +52,7 @@ package final class LogDirectory: Sendable {
         logs: [TopicPartition: Log], lock: any FileLock, report: RecoveryReport
     ) {
         likelyIntactIncarnations =
-            report.findings.allSatisfy(\.isPartialWrite)
+            report.keptJournal == nil && report.findings.allSatisfy(\.isPartialWrite)
             ? .read(in: context.path, after: report.brokerEpoch, context.world.files) : .none
         // Records that recovery has truncated may have been acknowledged.
         let hasLoss =
@@ -126,13 +126,14 @@ package final class LogDirectory: Sendable {
         let commits = GroupCommit(context, journalBytes: journalBytes)
         let checkpoints = try DirectoryCheckpoints(reading: path, context)
         let marker = path + "/" + markerName
-        let isClean = try context.reading { () throws(FileError) in
-            try files.attributes(marker) != nil
+        let markerKind = try context.reading { () throws(FileError) in
+            try CleanShutdownMarker.kind(in: path, files)
         }
-        try JournalReplay(context: context).run(isClean: isClean)
+        let isClean = markerKind != nil && markerKind != .directory
+        var report = RecoveryReport(wasCleanStop: isClean)
+        report.keptJournal = try JournalReplay(context: context).run(marker: markerKind)
         let found = try FoundLog.list(context)
         try context.inventory?.read(found.map(\.partition), checkpoints.logStart, context)
-        var report = RecoveryReport(wasCleanStop: isClean)
         report.logCount = found.count
         report.isNew = !hadOwner && found.isEmpty
         if isClean { report.brokerEpoch = brokerEpoch(in: marker, files) }

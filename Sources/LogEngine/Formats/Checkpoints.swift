@@ -1,10 +1,5 @@
 package import ApusPrimitives
 
-/// The file that says that a log directory's last owner has stopped cleanly.
-enum CleanShutdownMarker {
-    static let fileName = ".kafka_cleanshutdown"
-}
-
 /// Kafka's text checkpoints: a version (0), the number of lines, the lines.
 package enum CheckpointText {
     /// Larger files are not read.

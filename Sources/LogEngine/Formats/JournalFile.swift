@@ -6,12 +6,18 @@ package import ApusPrimitives
 ///
 /// | part | fields |
 /// |---|---|
-/// | header, twice | version (4), generation (8), CRC-32C of both (4) |
+/// | header, at each of `headerPositions` | version (4), generation (8), CRC-32C of both (4) |
 /// | frame, one for each sync | generation (8), CRC-32C of the rest (4), length of the entries (4), entries |
 /// | entry | topic (string), partition (4), segment's base offset (8), position (4), batches (bytes) |
 ///
 /// The first valid header names the generation. Only frames of that generation count, so what is left of
 /// earlier ones is ignored. A file's first generation is random, so no record can pass for a frame.
+///
+/// In version 2 the headers have two blocks of the disk to themselves. Version 1 has only the first two
+/// headers, and its frames follow them at once.
+///
+/// A frame is written only after the one before it is on disk. So an invalid frame is damage if another
+/// begins after it. The last one may have been torn by a power cut, and does not count.
 ///
 /// The file has a directory of its own because Kafka refuses to start beside a directory that is not a
 /// partition's.
@@ -35,35 +41,41 @@ package struct JournalFile: Sendable {
     package static let directoryName = "apus-journal"
     /// The most that a journal grows to.
     package static let sizeLimit = 32 << 20
-    static let firstFrame = 2 * sector
+    static let fileName = "entries"
+    package static let firstFrame = 2 * block
     static let frameOverhead = 16
 
     private static let sector = 512
-    private static let version: Int32 = 1
+    /// What a disk loses at once.
+    private static let block = 4096
+    private static let headerPositions = [0, sector, block]
+    private static let version: Int32 = 2
+    private static let firstFrameOfVersion1 = 2 * sector
 
-    /// nil if both headers are invalid. The file then has no entries.
-    let generation: UInt64?
-    /// In the order of their first entries. The runs of a segment ascend.
+    /// nil if no header is valid. The file then has no entries.
+    package let generation: UInt64?
+    /// The sound entries, by segment, in the order of their first ones. The runs of a segment ascend.
     package private(set) var segments: [(id: SegmentID, runs: [Run])] = []
-    /// The position of an invalid frame that valid ones follow. No crash leaves that.
-    private(set) var damage: Int?
+    /// The parts of the file that were on disk and are invalid now, ascending. No crash leaves any.
+    package private(set) var damage: [Range<Int>] = []
 
-    package static func path(in root: String) -> String { "\(root)/\(directoryName)/entries" }
+    package static func path(in root: String) -> String { "\(root)/\(directoryName)/\(fileName)" }
 
     // MARK: Writing
 
-    /// Both copies. A torn write leaves one of them valid, old or new.
+    /// All copies. A torn write leaves one of them valid, old or new.
     static func header(generation: UInt64) -> Bytes {
         var fields = ByteWriter(capacity: 12)
         fields.write(version)
         fields.write(generation)
         let checked = fields.finish()
         var writer = ByteWriter(capacity: firstFrame)
-        for _ in 0..<2 {
+        for position in headerPositions {
+            writer.writeZeros(position - writer.count)
             writer.write(raw: checked)
             writer.write(CRC32C.checksum(checked))
-            writer.writeZeros(padded(writer.count) - writer.count)
         }
+        writer.writeZeros(firstFrame - writer.count)
         return writer.finish()
     }
 
@@ -96,14 +108,14 @@ package struct JournalFile: Sendable {
     /// Returns nil if the log directory has no journal.
     ///
     /// - Parameter byteCount: `firstFrame` reads only the generation.
-    static func read(
+    package static func read(
         in root: String, byteCount: Int = sizeLimit, _ files: any FileSystem
     ) throws(FileError) -> JournalFile? {
         let path = path(in: root)
         do throws(FileError) {
             guard try files.attributes(path) != nil else { return nil }
             let file = try files.open(path, .read)
-            return try JournalFile(try file.read(atMost: min(file.size(), byteCount), at: 0), path)
+            return try JournalFile(try content(of: file, count: min(file.size(), byteCount)), path)
         } catch {
             // Its owner has just removed it.
             if error.isMissing { return nil }
@@ -111,67 +123,81 @@ package struct JournalFile: Sendable {
         }
     }
 
+    /// If one block of headers cannot be read, the other stands in for it.
+    private static func content(of file: any File, count: Int) throws(FileError) -> Bytes {
+        do throws(FileError) { return try file.read(atMost: count, at: 0) } catch {
+            guard error.isUnreadable, count >= firstFrame,
+                let copy = (try? file.read(count: block, at: 0))
+                    ?? (try? file.read(count: block, at: block)),
+                header(in: copy, at: 0)?.version == version
+            else { throw error }
+            var writer = ByteWriter(capacity: count)
+            for _ in 0..<2 { writer.write(raw: copy) }
+            writer.write(raw: try file.read(atMost: count - firstFrame, at: firstFrame))
+            return writer.finish()
+        }
+    }
+
+    private static func header(
+        in bytes: Bytes, at start: Int
+    ) -> (version: Int32, generation: UInt64)? {
+        guard start + 16 <= bytes.count,
+            CRC32C.checksum(bytes.slice(start..<start + 12))
+                == bytes.load(at: start + 12, as: UInt32.self)
+        else { return nil }
+        return (bytes.load(at: start, as: Int32.self), bytes.load(at: start + 4, as: UInt64.self))
+    }
+
     /// - Throws: if a later release has written it.
     package init(_ bytes: Bytes, _ path: String) throws(FileError) {
-        let header = [0, Self.sector].first { start in
-            start + 16 <= bytes.count
-                && CRC32C.checksum(bytes.slice(start..<start + 12))
-                    == bytes.load(at: start + 12, as: UInt32.self)
+        let header = Self.headerPositions.compactMap { Self.header(in: bytes, at: $0) }.first
+        generation = header?.generation
+        guard let version = header?.version else {
+            // The file grows only after its headers are on disk. Until then it is merely unfinished.
+            let early = Self.firstFrameOfVersion1
+            let hasEarlyFrame =
+                early + 8 <= bytes.count && bytes.load(at: early, as: UInt64.self) != 0
+            if hasEarlyFrame || bytes.count > Self.firstFrame { damage = [0..<bytes.count] }
+            return
         }
-        generation = header.map { bytes.load(at: $0 + 4, as: UInt64.self) }
-        guard let header else { return }
-        let version = bytes.load(at: header, as: Int32.self)
-        guard version == Self.version else {
+        guard version == 1 || version == Self.version else {
             throw FileError(
                 operation: "read version \(version) of the journal, which a later release wrote,",
                 path: path, code: FileError.badData)
         }
+        readFrames(in: bytes, from: version == 1 ? Self.firstFrameOfVersion1 : Self.firstFrame)
+    }
+
+    private mutating func readFrames(in bytes: Bytes, from first: Int) {
         var order: [SegmentID] = []
         var found: [SegmentID: [Run]] = [:]
-        var (position, expected) = (Self.firstFrame, Self.firstFrame)
-        while position + Self.frameOverhead <= bytes.count {
-            guard let (entries, size) = frame(at: position, in: bytes) else {
-                position += Self.sector
-                continue
-            }
-            if position != expected { damage = damage ?? expected }
-            for (id, run) in entries {
+        func add(_ entries: [(id: SegmentID, run: Run)]) {
+            for (id, run) in entries where run.position >= found[id]?.last?.end ?? 0 {
                 if found[id] == nil { order.append(id) }
                 found[id, default: []].append(run)
             }
-            position += Self.padded(size)
+        }
+        var (position, expected) = (first, first)
+        while position + Self.frameOverhead <= bytes.count {
+            guard let frame = Frame(at: position, in: bytes, generation: generation) else {
+                position += Self.sector
+                continue
+            }
+            if position != expected {
+                damage.append(expected..<position)
+                let before = bytes.slice(0..<position)
+                add(Frame(at: expected, in: before, generation: generation)?.salvaged ?? [])
+                expected = position
+            }
+            guard let entries = frame.entries else {
+                position += Self.sector
+                continue
+            }
+            add(entries)
+            position += Self.padded(frame.size)
             expected = position
         }
         segments = order.map { ($0, Self.joined(found[$0] ?? [])) }
-    }
-
-    private func frame(
-        at start: Int, in bytes: Bytes
-    ) -> (entries: [(SegmentID, Run)], size: Int)? {
-        guard bytes.load(at: start, as: UInt64.self) == generation else { return nil }
-        let end = start + Self.frameOverhead + Int(bytes.load(at: start + 12, as: UInt32.self))
-        guard end <= bytes.count,
-            CRC32C.checksum(bytes.slice(start + 12..<end))
-                == bytes.load(at: start + 8, as: UInt32.self)
-        else { return nil }
-        var reader = ByteReader(bytes.slice(start + Self.frameOverhead..<end))
-        var entries: [(SegmentID, Run)] = []
-        while reader.remaining > 0 {
-            guard let topic = try? reader.readString(compact: false),
-                PartitionDirectoryName.isTopicName(topic),
-                let index = try? reader.readInt32(), index >= 0,
-                let base = try? reader.readInt64(), base >= 0,
-                let position = try? reader.readInt32(), position >= 0,
-                let batches = try? reader.readBytes(compact: false)
-            else { return nil }
-            let partition = TopicPartition(topic: topic, partition: PartitionIndex(index))
-            entries.append(
-                (
-                    SegmentID(partition: partition, baseOffset: Offset(base)),
-                    Run(position: Int(position), bytes: batches)
-                ))
-        }
-        return (entries, end - start)
     }
 
     /// Joins the runs that touch.

@@ -54,7 +54,7 @@ package final class JournaledFiles: FileSystem {
     private func findLosses(in root: String) throws(FileError) -> Losses {
         guard let journal = try JournalFile.read(in: root, inner),
             // An earlier release has used the directory since, so the next owner will not replay the journal.
-            try inner.attributes(root + "/" + CleanShutdownMarker.fileName) == nil
+            try !CleanShutdownMarker.exists(in: root, inner)
         else { return Losses() }
         return Losses(generation: journal.generation, runs: try journal.lostRuns(in: root, inner))
     }

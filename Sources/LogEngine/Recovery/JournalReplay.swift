@@ -4,71 +4,79 @@ internal import ApusPrimitives
 ///
 /// It writes, syncs the segments, and only then removes the journal. So after a crash at any step, the next
 /// start does the same again.
+///
+/// A journal is removed only if it is intact and the segments have all its entries. Any other becomes a
+/// `KeptJournal`. Replay leaves no hole in a log: entries that follow lost bytes of their segment stay there.
 struct JournalReplay {
     let context: DirectoryContext
 
     private var files: any FileSystem { context.world.files }
+    private var directory: String { context.path + "/" + JournalFile.directoryName }
     private var path: String { JournalFile.path(in: context.path) }
 
-    /// - Parameter isClean: the directory has the clean-shutdown marker.
+    /// - Parameter marker: what has the name of the clean-shutdown marker.
+    /// - Returns: the journal, if it is kept. Acknowledged records may then be missing from the logs.
     /// - Throws: `io`, also if the disk has no room for the records; `offline`. The journal stays then.
-    func run(isClean: Bool) throws(LogError) {
+    func run(marker: FileAttributes.Kind?) throws(LogError) -> KeptJournal? {
+        let hasBarrier = marker == .directory
         let exists = try context.reading { () throws(FileError) in
-            try files.attributes(context.path + "/" + JournalFile.directoryName) != nil
+            try files.attributes(directory) != nil
         }
-        guard exists else { return }
+        guard exists || hasBarrier else { return nil }
         let journal = try context.reading { () throws(FileError) in
             try JournalFile.read(in: context.path, files)
         }
+        var kept: KeptJournal?
         if let journal {
             // The journal is removed before the marker is written, so with both it is out of date.
-            if isClean { try drop(journal) } else { try replay(journal) }
+            let leftovers = try marker == nil || hasBarrier ? replay(journal) : drop(journal)
+            if !leftovers.isEmpty || !journal.damage.isEmpty || wasBeingKept {
+                kept = try keep(journal, leftovers)
+            }
         }
         try Journal.remove(from: context)
+        return kept
     }
 
-    /// Keeps a copy if the segments lack records of the journal. Only the operator knows whether a power cut
-    /// has taken those, or the earlier release has removed them on purpose.
-    private func drop(_ journal: JournalFile) throws(LogError) {
-        let reason = "\(path) is dropped, because an earlier release has used the directory since"
-        let lost = try context.reading { () throws(FileError) in
-            try journal.lostRuns(in: context.path, files)
-        }
-        if lost.isEmpty {
-            return context.world.log(
-                .error, reason + ". If that followed a power cut, acknowledged records may be lost")
-        }
-        let copy = context.path + "/" + JournalFile.directoryName + ".dropped"
-        try context.writing { () throws(FileError) in
-            try files.replaceDurably(
-                copy, with: try files.readAll(path, limit: JournalFile.sizeLimit),
-                directory: context.path)
-        }
+    /// An earlier start has begun to write leftovers beside the journal's file.
+    private var wasBeingKept: Bool {
+        let names = (try? files.list(directory)) ?? []
+        return names.contains { PartitionDirectoryName($0) != .other }
+    }
+
+    // MARK: Replaying
+
+    /// Returns the entries that the segments lack. Only the operator knows whether a power cut has taken those,
+    /// or the earlier release has removed them on purpose.
+    private func drop(_ journal: JournalFile) throws(LogError) -> JournalFile.Leftovers {
         context.world.log(
             .error,
-            reason
-                + ". It has records that \(lost.count) segments lack, and is kept as \(copy). If a "
-                + "power cut has taken them, see docs/operating/durability.md before anything is appended"
-        )
+            "\(path) is not replayed, because an earlier release has used the directory since. If that "
+                + "followed a power cut, acknowledged records may be lost")
+        return try context.reading { () throws(FileError) -> JournalFile.Leftovers in
+            let lost = try journal.lostRuns(in: context.path, files)
+            return try journal.segments.compactMap { id, _ in lost[id.path].map { (id, $0) } }
+                + journal.unfitRuns(in: context.path, files)
+        }
     }
 
-    private func replay(_ journal: JournalFile) throws(LogError) {
-        if journal.generation == nil {
-            context.world.log(.warn, "\(path) has no valid header: it is unfinished or damaged")
-        }
-        if let position = journal.damage {
-            context.world.log(
-                .error,
-                "\(path) is damaged at position \(position): acknowledged records may be lost")
-        }
+    /// Returns the entries that do not fit their segments.
+    private func replay(_ journal: JournalFile) throws(LogError) -> JournalFile.Leftovers {
+        var leftovers: JournalFile.Leftovers = []
         let (segments, step) = (journal.segments, max(context.pool.limit / 2, 1))
         for start in stride(from: 0, to: segments.count, by: step) {
             var written: [any File] = []
             for (id, runs) in segments[start..<min(start + step, segments.count)] {
-                let file = try context.writing { () throws(FileError) in
-                    try write(runs, to: context.path + "/" + id.path)
+                let unfit = try context.writing { () throws(FileError) -> [JournalFile.Run] in
+                    let segment = context.path + "/" + id.path
+                    guard try files.attributes(segment) != nil else { return runs }
+                    let file = try files.open(segment, .readWrite)
+                    let fit = try journal.fit(runs, in: file)
+                    try write(fit, to: file)
+                    written.append(file)
+                    return fit.unfit
                 }
-                if let file { written.append(file) }
+                if !unfit.isEmpty { leftovers.append((id, unfit)) }
             }
             try context.committing { [written] () throws(FileError) in
                 try context.syncs.synchronize(files: written.count, inSteps: written.count) {
@@ -77,33 +85,61 @@ struct JournalReplay {
             }
         }
         context.world.log(.info, "\(path): replayed into \(segments.count) segments")
+        return leftovers
     }
 
-    /// Returns the file to sync; nil if it is gone.
-    private func write(
-        _ runs: [JournalFile.Run], to segment: String
-    ) throws(FileError) -> (any File)? {
-        guard try files.attributes(segment) != nil else {
-            context.world.log(.warn, "\(segment) is gone: its entries in \(path) are dropped")
-            return nil
-        }
-        let file = try files.open(segment, .readWrite)
-        for run in runs {
-            let comparison = run.compare(with: file, size: try file.size())
-            if comparison == .foreign {
-                context.world.log(
-                    .error,
-                    "\(segment) does not fit its entry in \(path) at position \(run.position), which is "
-                        + "dropped: the file was changed or damaged since")
-                continue
-            }
-            // Also what is present. After a failed sync, the kernel has pages that it will never write.
+    /// Also writes what is present. After a failed sync, the kernel has pages that it will never write.
+    private func write(_ fit: JournalFile.Fit, to file: any File) throws(FileError) {
+        for (run, isPresent) in fit.fitting {
             do throws(FileError) {
                 try file.write(run.bytes, at: run.position)
-            } catch  where error.isNoSpace && comparison == .present {
+            } catch  where error.isNoSpace && isPresent {
                 continue
             }
         }
-        return file
+    }
+
+    // MARK: Keeping
+
+    private func keep(
+        _ journal: JournalFile, _ leftovers: JournalFile.Leftovers
+    ) throws(LogError) -> KeptJournal {
+        let kept = KeptJournal.new(
+            in: context.path, journal.damage.isEmpty ? .dropped : .damaged,
+            unique: .random(context.world.random))
+        // The journal's file has the same records, so a full disk need not stop the start.
+        try context.writingIfRoom("readable copies of the records in \(path)") {
+            () throws(FileError) in
+            for (id, runs) in leftovers { try copy(runs, of: id.partition) }
+            try files.synchronizeDirectory(directory)
+        }
+        try context.committing { () throws(FileError) in
+            try files.rename(directory, to: kept.path)
+            try files.synchronizeDirectory(context.path)
+        }
+        let problem = journal.damage.first.map { "is damaged at position \($0.lowerBound)" }
+        context.world.log(
+            .error,
+            "\(path) \(problem ?? "has records that the logs lack"), so acknowledged records may be lost. "
+                + "It is kept in \(kept.path): read that with apus log dump, then remove it")
+        for (id, runs) in leftovers {
+            context.world.log(
+                .error,
+                "log \(id.partition) lacks records of the journal from offset "
+                    + "\(runs.first?.firstOffset ?? .zero) on: they are in \(kept.path)/\(id.partition)"
+            )
+        }
+        return kept
+    }
+
+    /// Writes each run as a segment beside the journal's file.
+    private func copy(_ runs: [JournalFile.Run], of partition: TopicPartition) throws(FileError) {
+        let folder = directory + "/\(partition)"
+        try files.createDirectory(folder)
+        for run in runs {
+            let name = LogFileName.name(run.firstOffset, .log)
+            try files.replace(folder + "/" + name, with: run.bytes)
+        }
+        try files.synchronizeDirectory(folder)
     }
 }

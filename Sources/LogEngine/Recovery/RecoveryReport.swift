@@ -55,6 +55,8 @@ package struct RecoveryReport: Sendable {
     package internal(set) var brokerEpoch = BrokerEpoch.none
     package internal(set) var logCount = 0
     package internal(set) var findings: [Finding] = []
+    /// Set if this opening could not replay the whole journal.
+    package internal(set) var keptJournal: KeptJournal?
 
     /// How far recovery has come.
     package struct Progress: Sendable, Equatable {

@@ -43,7 +43,7 @@ package struct RootState: Sendable {
     /// `meta.properties`.
     package init?(_ path: String, files: any FileSystem) throws(FileError) {
         self.path = path
-        isCleanlyStopped = try files.attributes(path + "/" + LogDirectory.markerName) != nil
+        isCleanlyStopped = try CleanShutdownMarker.exists(in: path, files)
         var isRoot = isCleanlyStopped
         if try files.attributes(path + "/meta.properties") != nil { isRoot = true }
         for kind in [OffsetCheckpoint.recoveryPoint, .logStart, .highWatermark, .cleaner] {

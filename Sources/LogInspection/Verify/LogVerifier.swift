@@ -28,6 +28,10 @@ package struct LogVerifier {
         case .partition(let partition):
             let root = try RootState(partition.parent, files: files)
             if let root, root.isUnclean(with: [partition]) { report([unclean(root.path)], 0) }
+            if let root {
+                let journal = JournalCheck(root: root.path, files: files)
+                report(try journal.findings(for: partition.partition), 0)
+            }
             try verify(partition, root)
         case .file(let file): try verify(file)
         }
@@ -57,7 +61,7 @@ package struct LogVerifier {
                         "the directory is missing, though the recovery point has the log"))
             }
         }
-        report(own, 0)
+        report(own + (try JournalCheck(root: path, files: files).findings()), 0)
         try verifyFiles(of: path)
         for partition in partitions { try verify(partition, root) }
     }

@@ -20,7 +20,7 @@ package final class LogScene {
 
     package static let path = "/logs"
     /// Room for six syncs.
-    private static let journalBytes = 4096
+    private static let journalBytes = JournalFile.firstFrame + 3072
 
     package let clock = SimulatedClock()
     package private(set) var disk: SimulatedDisk

@@ -11,6 +11,9 @@ struct RestartCheck {
 
     /// Returns the ledger of what is there now.
     func run(_ directory: LogDirectory) throws(Violation) -> DirectoryLedger {
+        if let kept = directory.report.keptJournal {
+            throw Violation("a crash has left a journal that counts as \(kept.reason)")
+        }
         var adopted = DirectoryLedger()
         for (partition, ledger) in ledger.sorted {
             guard let log = directory.log(partition) else {
