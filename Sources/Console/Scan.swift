@@ -6,6 +6,9 @@ internal import ApusWireProtocol
 
 /// One step of a search: one Fetch of one partition, and the records of it that match.
 /// The page strings steps together, so a search that nobody waits for costs nothing more.
+///
+/// An empty fetch is the end only at the high watermark. Below it the records are on their way from the bucket or
+/// the disk. If they do not arrive in time, the step ends where it began.
 struct Scan: Sendable {
     static let matchLimit = 50
     /// No further batch is opened after so many bytes of records.
@@ -16,6 +19,9 @@ struct Scan: Sendable {
     static let headerLimit = 1000
     /// No further match is added to an export's step after so many bytes of matches.
     static let exportBytes = 1 << 20
+
+    /// How long a step waits for records that are not at hand. It is less than a request to another broker may take.
+    static let waitMilliseconds: Int32 = 5000
 
     /// Which matches a step returns.
     private enum Mode: String {
@@ -36,9 +42,16 @@ struct Scan: Sendable {
         case pending
     }
 
+    private struct Match {
+        let record: Record
+        let outcome: Outcome?
+        /// How many headers the record has lost to `headerLimit`.
+        let omittedHeaders: Int
+    }
+
     private struct Findings {
         var next: Offset
-        var matches: ArraySlice<(record: Record, outcome: Outcome?)> = []
+        var matches: ArraySlice<Match> = []
         var firstTime: Timestamp?
         var bytes = 0
         var matchedBytes = 0
@@ -75,28 +88,39 @@ struct Scan: Sendable {
     }
 
     /// Only a `read_committed` fetch names aborted transactions, and it stops at the last stable
-    /// offset. What lies after that takes a second fetch.
+    /// offset. The first fetch does not wait, because it may be there. If it is empty, it shows which kind the
+    /// second has to be.
     func run(_ call: ConsoleCall) {
-        fetch(call, isCommitted: true) { data, bytes in
-            if bytes.count == 0, data.lastStableOffset < min(end.rawValue, data.highWatermark) {
-                return fetch(call, isCommitted: false) { _, bytes in
-                    call.reply(Reply(json: json(try search(bytes, aborted: nil))))
-                }
+        fetch(call, isCommitted: true, waits: false) { data, bytes in
+            guard bytes.isEmpty, start < end, start.rawValue < data.highWatermark else {
+                return try reply(to: call, data, bytes, isCommitted: true)
             }
-            let aborted = AbortedTransactions(
-                (data.abortedTransactions ?? []).map {
-                    (ProducerID($0.producerId), Offset($0.firstOffset))
-                })
-            call.reply(Reply(json: json(try search(bytes, aborted: aborted))))
+            let isCommitted = start.rawValue < data.lastStableOffset
+            fetch(call, isCommitted: isCommitted, waits: true) { data, bytes in
+                try reply(to: call, data, bytes, isCommitted: isCommitted)
+            }
         }
     }
 
+    private func reply(
+        to call: ConsoleCall, _ data: FetchResponse.PartitionData, _ bytes: Bytes, isCommitted: Bool
+    ) throws {
+        let aborted = AbortedTransactions(
+            (data.abortedTransactions ?? []).map {
+                (ProducerID($0.producerId), Offset($0.firstOffset))
+            })
+        var found = try search(bytes, aborted: isCommitted ? aborted : nil)
+        if bytes.isEmpty, start.rawValue >= data.highWatermark { found.next = end }
+        call.reply(Reply(json: json(found)))
+    }
+
     private func fetch(
-        _ call: ConsoleCall, isCommitted: Bool,
+        _ call: ConsoleCall, isCommitted: Bool, waits: Bool,
         then step: @escaping @Sendable (FetchResponse.PartitionData, Bytes) throws -> Void
     ) {
         var request = FetchRequest()
         request.isolationLevel = isCommitted ? 1 : 0
+        if waits { (request.minBytes, request.maxWaitMs) = (1, Self.waitMilliseconds) }
         request.maxBytes = mode == .whole ? 1 : 1 << 20
         request.topics = [.init()]
         request.topics[0].topic = topic
@@ -123,7 +147,10 @@ struct Scan: Sendable {
         while found.next < end, found.bytes < Self.stepBytes, !found.isFull,
             let batch = try batches.next()
         {
-            if batch.header.baseOffset >= end { break }
+            if batch.header.baseOffset >= end {
+                found.next = end
+                break
+            }
             found.next = max(found.next, batch.header.nextOffset)
             do {
                 let isAdmitted = try aborted?.admits(batch)
@@ -137,8 +164,6 @@ struct Scan: Sendable {
                 break
             }
         }
-        // No batch came, so the range holds no records.
-        if found.next == start { found.next = end }
         return found
     }
 
@@ -154,12 +179,13 @@ struct Scan: Sendable {
             bytesLeft -= size
             if place.offset < start { continue }
             found.firstTime = found.firstTime ?? place.timestamp
+            let omitted = place.headerCount > Self.headerLimit ? place.headerCount : 0
             let record = Record(
                 offset: place.offset, timestamp: place.timestamp,
                 key: records.bytes(at: place.key), value: records.bytes(at: place.value),
-                headers: place.headerCount > Self.headerLimit ? [] : try records.headers(of: place))
+                headers: omitted > 0 ? [] : try records.headers(of: place))
             guard filter.matches(record) else { continue }
-            found.matches.append((record, outcome))
+            found.matches.append(Match(record: record, outcome: outcome, omittedHeaders: omitted))
             found.matchedBytes += size
             if mode == .newest {
                 if found.matches.count > Self.matchLimit { found.matches.removeFirst() }
@@ -174,7 +200,7 @@ struct Scan: Sendable {
     }
 
     private func json(_ found: Findings) -> JSONValue {
-        let messages = found.matches.map { json($0.record, $0.outcome) }
+        let messages = found.matches.map { json($0) }
         return [
             "next": .string("\(min(found.next, end))"), "bytes": .string("\(found.bytes)"),
             "firstTime": .string(found.firstTime?.description ?? ""),
@@ -182,7 +208,8 @@ struct Scan: Sendable {
         ]
     }
 
-    private func json(_ record: Record, _ outcome: Outcome?) -> JSONValue {
+    private func json(_ match: Match) -> JSONValue {
+        let (record, outcome) = (match.record, match.outcome)
         let limit = isWhole ? 1 << 20 : 300
         let headers = (isWhole ? record.headers : []).map {
             JSONValue.array([json($0.key, limit: 256), json($0.value, limit: 4096)])
@@ -191,6 +218,7 @@ struct Scan: Sendable {
             "offset": .string("\(record.offset)"), "time": .string("\(record.timestamp)"),
             "transaction": .optional(outcome?.rawValue), "key": json(record.key, limit: limit),
             "value": json(record.value, limit: limit), "headers": .array(headers),
+            "omittedHeaders": .string("\(match.omittedHeaders)"),
             "framed": findsSchemas && mode != .export ? framed(record) : .null,
         ]
     }

@@ -128,7 +128,7 @@ async function withBounds(topics) {
 const partitionsOf = async topic => withBounds((await metadata([topic])).topics.map(check));
 
 /**
- * Sizes need a right on the cluster. Without it they stay unknown.
+ * Sizes include the archive. They need a right on the cluster. Without it they stay unknown.
  * @param {Partition[]} partitions
  */
 async function addSizes(partitions) {
@@ -140,7 +140,7 @@ async function addSizes(partitions) {
       /** @type {Decoded[]} */
       const directories = answer?.directories ?? [];
       const logs = flatten(directories.flatMap(d => d.topics));
-      const sizes = new Map(logs.filter(p => !p.future).map(p => [idOf(p), p.size]));
+      const sizes = new Map(logs.filter(p => !p.future).map(p => [idOf(p), p.withArchive ?? p.size]));
       for (const p of led) p.size = sizes.get(idOf(p));
     },
   );

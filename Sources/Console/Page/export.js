@@ -6,7 +6,8 @@ const exportLimit = 100e6;
 /** @param {Message} message */
 const partsOf = message => [message.key, message.value, ...message.headers.flat()].filter(Boolean);
 /** @param {Message} message */
-const isTruncated = message => partsOf(message).some(p => atob(p.data).length < Number(p.size));
+const isTruncated = message =>
+  message.omittedHeaders > 0 || partsOf(message).some(p => atob(p.data).length < Number(p.size));
 
 /**
  * Reads the messages again, because the list has only their beginnings and no headers.

@@ -198,7 +198,9 @@ async function messageView(view, { topic, partition, offset }) {
     table(
       message.headers,
       { 'Name.code': h => readable(h[0]), 'Value.code': h => readable(h[1]) },
-      'None.',
+      message.omittedHeaders
+        ? `Its ${count(message.omittedHeaders)} headers are too many to show. Use apus consume --json.`
+        : 'None.',
     ),
   );
 }

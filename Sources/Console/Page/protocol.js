@@ -3,9 +3,11 @@
 const utf8 = new TextDecoder();
 
 // A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
-// In a response, {orNull: layout} is a structure that may be null.
+// In a response, {orNull: layout} is a structure that may be null, and a field of the layout
+// `apusNumber` is the 64-bit number in Apus's tagged field, if there is one.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
 const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
+const [apusNumber, apusTag] = ['apusNumber', 0x4150];
 /** @param {object} fields */
 const perPartition = fields => [{ name: text, partitions: [{ index: i32, ...fields }] }];
 /** @param {object} fields */
@@ -66,7 +68,8 @@ const apis = {
       synonyms: [{ name: text, value: text, source: i8 }], type: i8, meaning: text }] }] }],
   DescribeLogDirs: [4, { topics: [{ name: text, partitions: [i32] }] }, {
     error: i16, directories: [{ error: i16, path: text,
-      topics: perPartition({ size: i64, lag: i64, future: i8 }), total: i64, free: i64 }] }],
+      topics: perPartition({ size: i64, lag: i64, future: i8, withArchive: apusNumber }),
+      total: i64, free: i64 }] }],
   DescribeQuorum: [2, { topics: perPartition({}) }, { ...outcome,
     topics: perPartition({ ...outcome, leader: i32, epoch: i32, committed: i64,
       voters: [voter], observers: [voter] }),
@@ -163,12 +166,15 @@ function decode(whole, buffer) {
     if (orNull) return read(i8) < 0 ? null : read(orNull);
     /** @type {Decoded} */
     const fields = {};
+    let taggedName;
     for (const name in /** @type {object} */ (layout)) {
-      fields[name] = read(/** @type {Decoded} */ (layout)[name]);
+      const part = /** @type {Decoded} */ (layout)[name];
+      if (part === apusNumber) taggedName = name;
+      else fields[name] = read(part);
     }
     for (let tagged = varint(); tagged > 0; tagged--) {
-      varint();
-      take(varint());
+      const [tag, start] = [varint(), take(varint())];
+      if (taggedName && tag === apusTag) fields[taggedName] = view.getBigInt64(start);
     }
     return fields;
   }

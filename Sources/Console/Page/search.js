@@ -4,6 +4,7 @@
 const pageLength = 50;
 
 /**
+ * One step. It may end where it began, if the records are still on their way from the bucket.
  * @param {Partition} p
  * @param {object} fields
  * @returns {Promise<{ next: string, bytes: string, firstTime: string, messages: Message[] }>}
@@ -23,6 +24,7 @@ async function scan(p, fields) {
     index,
     offset: BigInt(m.offset),
     time: BigInt(m.time),
+    omittedHeaders: Number(m.omittedHeaders),
   }));
   if (found.skipped > 0) {
     report(

@@ -95,6 +95,8 @@ interface Message extends Partition {
   key: Part;
   value: Part;
   headers: [Part, Part][];
+  /** How many headers it has, if they are too many to be sent. Otherwise 0. */
+  omittedHeaders: number;
   /** What to send to the schema registry. Null if no part names a schema, and once it is decoded. */
   framed: object | null;
 }
