@@ -401,6 +401,8 @@ SCENARIOS = {
     more.records_are_decoded_with_the_rights_of_the_user: ([3], CLOSED),
     more.transactions_are_listed_and_their_messages_marked: ([3], {}),
     more.messages_are_exported_whole_and_stay_text: ([1], {}),
+    more.omitted_headers_are_marked: ([1], {}),
+    more.archived_messages_are_found_and_count_in_sizes: ([1], {}),
     more.a_message_is_produced_with_headers: ([1], WRITABLE),
     more.partitions_without_a_commit_count_as_lag: ([3], {}),
     more.share_groups_show_members_and_lag_and_move: ([1], {**WRITABLE, **QUICK_SHARES}),

@@ -176,6 +176,57 @@ def messages_are_exported_whole_and_stay_text(stage, page):
         assert found == {f"order-{n}": [["trace", f"t{n}x"]] for n in range(3, 120, 10)}
 
 
+def omitted_headers_are_marked(stage: Any, page: Any) -> None:
+    for count in (1000, 1001):
+        stage.producer.produce("payments", "v", partition=0, headers=[("h", b"")] * count)
+    stage.producer.flush()
+    page.open(stage.url + "#message?topic=payments&partition=0&offset=1")
+    page.sees("Its 1,001 headers are too many to show")
+    with tempfile.TemporaryDirectory() as folder:
+        page.send("Browser.setDownloadBehavior", behavior="allow", downloadPath=folder)
+        page.open(stage.url + "#messages?topic=payments")
+        page.choose("Export")
+        page.type("J", "Tab", "Enter")
+        file = Path(folder) / "payments.jsonl"
+        require("the download", True, file.exists)
+        lines = [json.loads(line) for line in file.read_text().splitlines()]
+    assert [(len(m["headers"]), m.get("truncated")) for m in lines] == [(1000, None), (0, True)]
+
+
+def archived_messages_are_found_and_count_in_sizes(stage: Any, page: Any) -> None:
+    broker = stage.brokers[0]
+
+    def restart(settings: dict[str, str]) -> None:
+        broker.stop()
+        broker.overrides.update(settings)
+        broker.start()
+        stage.url = re.findall(r"console at (https?://\S+)", broker.log_text())[-1]
+
+    def local_bytes() -> int:
+        return sum(file.stat().st_size for file in broker.directory.glob("data/old-*/*.log"))
+
+    restart(
+        {
+            "remote.storage.url": f"file://{broker.directory}/bucket",
+            "remote.storage.interval.ms": "100",
+            "internal.remote.storage.append.interval.ms": "100",
+            "log.retention.check.interval.ms": "200",
+            "log.local.retention.bytes": "0",
+        }
+    )
+    stage.create(["old"], 3)
+    for n in range(45):
+        stage.producer.produce("old", "x" * 1000, partition=n % 3)
+    stage.producer.flush()
+    require("the bytes on the disk", 0, local_bytes)
+    # Nothing is cached after a restart.
+    restart({})
+    page.open(stage.url + "#messages?topic=old")
+    page.sees("45 messages", "that is all")
+    page.open(stage.url + "#partitions?topic=old")
+    page.wait("/Size\\s+4[5-9]\\.\\d kB/.test(document.body.innerText)")
+
+
 def a_message_is_produced_with_headers(stage, page):
     page.open(stage.url + "#messages?topic=payments")
     page.choose("Produce")
