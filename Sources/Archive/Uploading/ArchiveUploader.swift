@@ -7,13 +7,15 @@ package import ApusRecordFormat
 package final class ArchiveUploads: Sendable {
     let reader: ArchiveReader
     let transfers: Transfers
+    /// Two pieces of this size are in memory at most: one is cut while the other is sent.
+    let fullPieceBytes: Int
 
-    /// - Parameter width: how many pieces may be in memory at a time.
-    package init(_ reader: ArchiveReader, width: Int = 2) {
+    /// - Parameter memoryBytes: for the pieces that are being cut or sent. Pieces are smaller if two would not fit.
+    package init(_ reader: ArchiveReader, memoryBytes: Int = .max) {
         self.reader = reader
+        fullPieceBytes = min(reader.sizes.pieceBytes, max(memoryBytes / 2, 1))
         transfers = Transfers(
-            capacity: max(width, 1) * reader.sizes.pieceBytes, clock: reader.world.clock,
-            after: reader.after)
+            capacity: 2 * fullPieceBytes, clock: reader.world.clock, after: reader.after)
     }
 
     /// - Parameter bytesPerSecond: nil for no limit.
@@ -25,7 +27,7 @@ package final class ArchiveUploads: Sendable {
 
     /// Under a rate a piece holds a second's worth, so that no upload is a long burst.
     var pieceBytes: Int {
-        min(reader.sizes.pieceBytes, Int(max(transfers.bytesPerSecond ?? .max, 1 << 20)))
+        min(fullPieceBytes, Int(max(transfers.bytesPerSecond ?? .max, 1 << 20)))
     }
 
     func put(_ key: String, _ data: ObjectData, then: @escaping ArchiveCompletion<Void>) {
@@ -70,9 +72,11 @@ package final class ArchiveUploader: Sendable {
         self.keys = keys
         self.uploads = uploads
         self.report = report
-        let pieceBytes = uploads.reader.sizes.pieceBytes
-        state = Guarded(
-            State(machine: UploadMachine(pieceBytes: pieceBytes, allowsGaps: allowsGaps)))
+        // Commits are paced, so smaller pieces must not make each one smaller.
+        let pieceLimit = 16 * (uploads.reader.sizes.pieceBytes / uploads.fullPieceBytes)
+        let machine = UploadMachine(
+            pieceBytes: uploads.fullPieceBytes, pieceLimit: pieceLimit, allowsGaps: allowsGaps)
+        state = Guarded(State(machine: machine))
     }
 
     /// Starts an upload if a piece's worth of records waits, or if any has waited for the interval.
@@ -196,11 +200,11 @@ package final class ArchiveUploader: Sendable {
     }
 
     private func cut(_ offsets: Range<Offset>, _ draft: ArchiveDraft) {
-        let (transfers, sizes) = (uploads.transfers, reader.sizes)
+        let (transfers, sizes, full) = (uploads.transfers, reader.sizes, uploads.fullPieceBytes)
         // Small pieces share the memory of a full one, so that many quiet partitions upload side by side.
         let measured = state.withLock { $0.machine.waitingBytes }
-        let room = max(sizes.pieceBytes / 16, Int(clamping: measured.saturatingSum(measured)))
-        let weight = min(min(room, sizes.pieceBytes) + sizes.smallPieceBytes, sizes.pieceBytes)
+        let room = max(full / 16, Int(clamping: measured.saturatingSum(measured)))
+        let weight = min(min(room, full) + sizes.smallPieceBytes, full)
         let finish: ArchiveCompletion<UploadMachine.Event> = { [self] result in
             transfers.finish(weight: weight)
             ifSuccessful(result, step)

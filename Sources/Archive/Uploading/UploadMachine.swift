@@ -66,11 +66,11 @@ struct UploadMachine: Sendable {
         case proposed(ArchiveHead)
     }
 
-    private static let pieceLimit = 16
     /// A larger draft is loaded again for each upload, so that an idle partition takes little memory.
     private static let keptDraftBytes = 16 << 10
 
     private let pieceBytes: Int64
+    private let pieceLimit: Int
     private let allowsGaps: Bool
 
     private var phase = Phase.idle
@@ -91,8 +91,9 @@ struct UploadMachine: Sendable {
     private(set) var problem: ArchiveError?
 
     /// - Parameter allowsGaps: false makes it a failure if the log begins above the archive's end.
-    init(pieceBytes: Int, allowsGaps: Bool) {
+    init(pieceBytes: Int, pieceLimit: Int, allowsGaps: Bool) {
         self.pieceBytes = Int64(pieceBytes)
+        self.pieceLimit = pieceLimit
         self.allowsGaps = allowsGaps
     }
 
@@ -182,7 +183,7 @@ struct UploadMachine: Sendable {
             return effects.append(.load(head))
         }
         let first = max(draft.end, measure.firstStored)
-        guard first < bound, draft.newPieces < Self.pieceLimit else { return publish(&effects) }
+        guard first < bound, draft.newPieces < pieceLimit else { return publish(&effects) }
         if first > draft.end { effects.append(.report(.gap(draft.end..<first))) }
         phase = .cutting(isForAll: waited >= interval)
         effects.append(.cut(first..<bound, draft))
@@ -203,7 +204,7 @@ struct UploadMachine: Sendable {
         }
         draft = longer
         let wanted = phase == .cutting(isForAll: true) ? 1 : pieceBytes
-        guard bytesLeft >= wanted, longer.end < bound, longer.newPieces < Self.pieceLimit else {
+        guard bytesLeft >= wanted, longer.end < bound, longer.newPieces < pieceLimit else {
             return publish(&effects)
         }
         effects.append(.cut(longer.end..<bound, longer))

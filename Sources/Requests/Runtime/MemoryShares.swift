@@ -23,7 +23,7 @@ package struct MemoryShares: Sendable {
     package let abandoned: Int
     /// What partitions remember of idempotent producers.
     package let producers: Int
-    /// Archived records that consumers are reading.
+    /// Archived records that consumers are reading. Those that are being uploaded take as much.
     package let archives: Int
     /// Not bytes: things that one request may name. Each takes up to 700 bytes until it is answered.
     package let elements: Int
