@@ -6,7 +6,7 @@ package struct ArchiveSizes: Sendable, Equatable {
     package let smallPieceBytes: Int
     /// How many entries of a manifest move to a page together.
     package let pageEntries: Int
-    /// How much of a piece one request reads.
+    /// How much of a piece one request reads at most.
     package let rangeBytes: Int
 
     package init(
@@ -19,8 +19,8 @@ package struct ArchiveSizes: Sendable, Equatable {
         self.rangeBytes = min(max(rangeBytes, 64), 64 << 20)
     }
 
-    /// The bytes that one checksum covers.
-    var blockBytes: Int { min(max(rangeBytes / 4, pieceBytes >> 16, 16), 1 << 20) }
+    /// The bytes that one checksum covers, and so the fewest that can be read.
+    var blockBytes: Int { min(max(rangeBytes / 4, pieceBytes >> 16, 16), 64 << 10) }
     /// The distance between two entries of a piece's index.
     var indexBytes: Int { min(blockBytes, 32 << 10) }
 }

@@ -9,8 +9,10 @@ internal import ApusRecordFormat
 struct PieceBuilder: ~Copyable {
     private let indexBytes: Int
     private var index: PieceIndex
-    private var blocks: [Bytes] = []
-    private var block = ByteWriter()
+    /// The batches are kept in chunks of this size, each of whole blocks.
+    private let chunkBytes: Int
+    private var chunks: [Bytes] = []
+    private var chunk = ByteWriter()
 
     private(set) var size = 0
     /// The offset after the last batch.
@@ -18,6 +20,7 @@ struct PieceBuilder: ~Copyable {
 
     init(topic: String, _ sizes: ArchiveSizes) {
         indexBytes = sizes.indexBytes
+        chunkBytes = 16 * sizes.blockBytes
         index = PieceIndex(topic: topic, blockBytes: sizes.blockBytes)
     }
 
@@ -35,19 +38,22 @@ struct PieceBuilder: ~Copyable {
         }
         var rest = batch.bytes
         while !rest.isEmpty {
-            let count = min(rest.count, index.blockBytes - block.count)
-            block.write(raw: rest.slice(0..<count))
+            let count = min(rest.count, chunkBytes - chunk.count)
+            chunk.write(raw: rest.slice(0..<count))
             rest = rest.slice(count..<rest.count)
-            if block.count == index.blockBytes { finishBlock(nextCapacity: index.blockBytes) }
+            if chunk.count == chunkBytes { finishChunk(nextCapacity: chunkBytes) }
         }
         size += batch.bytes.count
         end = header.nextOffset
     }
 
-    private mutating func finishBlock(nextCapacity: Int) {
-        let bytes = exchange(&block, with: ByteWriter(capacity: nextCapacity)).finish()
-        blocks.append(bytes)
-        index.checksums.append(CRC32C.checksum(bytes))
+    private mutating func finishChunk(nextCapacity: Int) {
+        let bytes = exchange(&chunk, with: ByteWriter(capacity: nextCapacity)).finish()
+        chunks.append(bytes)
+        for start in stride(from: 0, to: bytes.count, by: index.blockBytes) {
+            let block = bytes.slice(start..<min(start + index.blockBytes, bytes.count))
+            index.checksums.append(CRC32C.checksum(block))
+        }
     }
 
     /// - Precondition: there is at least one batch.
@@ -55,7 +61,7 @@ struct PieceBuilder: ~Copyable {
         _ name: ObjectName, key: String, aborted: [AbortedTransaction], producers: Bytes,
         now: Timestamp
     ) -> (entry: ArchiveEntry, data: ObjectData) {
-        if block.count > 0 { finishBlock(nextCapacity: 0) }
+        if chunk.count > 0 { finishChunk(nextCapacity: 0) }
         let sections = [
             index.sealed(key: key), aborted.sealed(key: key),
             ArchiveSeal.seal(producers, as: .producers, key: key),
@@ -67,6 +73,6 @@ struct PieceBuilder: ~Copyable {
             ageTime: latest > .none ? latest : max(now, Timestamp(0)),
             lowestAborted: aborted.map(\.firstOffset).min(), indexBytes: sections[0].count,
             abortBytes: sections[1].count, producerBytes: sections[2].count)
-        return (entry, ObjectData(chunks: blocks + sections))
+        return (entry, ObjectData(chunks: chunks + sections))
     }
 }

@@ -25,6 +25,9 @@ struct ArchiveParts: Sendable {
     private let cache: PartCache
     private let rangeBytes: Int
     private var held: [PartRequest.Place: any Sendable] = [:]
+    /// How many bytes of batches the query is going to return. A range of that size is not wasted even if the
+    /// cache drops it at once.
+    var wantedBytes = 0
 
     init(_ archive: PartitionArchive, _ cache: PartCache, rangeBytes: Int) {
         self.archive = archive
@@ -149,11 +152,36 @@ struct ArchiveParts: Sendable {
         }
     }
 
-    /// The range of whole blocks in which `position` is read.
+    /// Whether the cache is too small to give each reader ranges of the full size.
+    var isCrowded: Bool { cache.fairRangeBytes < rangeBytes }
+
+    /// The range of whole blocks in which `position` is read: one that is at hand, or else the one to load.
     func range(at position: Int, of piece: ArchiveEntry, _ index: PieceIndex) -> Range<Int> {
-        let size = max(rangeBytes / index.blockBytes, 1) * index.blockBytes
-        let start = position / size * size
-        return start..<min(start + size, Int(piece.size))
+        let key = archive.key(piece.name)
+        var known = held.keys.filter { $0.key == key && $0.range.contains(position) }.map(\.range)
+        if known.isEmpty { known = cache.ranges(of: key, holding: position) }
+        let longest = known.max { ($0.upperBound, $0.lowerBound) < ($1.upperBound, $1.lowerBound) }
+        return longest ?? newRange(at: position, of: piece, index)
+    }
+
+    /// A full range is aligned, so that readers share it. A shorter one ends with a batch, so that little of it has
+    /// to stay in the cache for the next read.
+    private func newRange(at position: Int, of piece: ArchiveEntry, _ index: PieceIndex) -> Range<
+        Int
+    > {
+        let (block, size, fair) = (index.blockBytes, Int(piece.size), cache.fairRangeBytes)
+        let full = max(rangeBytes / block, 1) * block
+        guard fair < rangeBytes else {
+            let start = position / full * full
+            return start..<min(start + full, size)
+        }
+        let start = position / block * block
+        let limit = start + max(fair, min(wantedBytes, rangeBytes / 4)) / block * block
+        let marks = index.marks
+        let next = marks.indices.firstWhere { marks[$0].position > position }
+        let last = max(marks.indices.firstWhere { marks[$0].position > limit } - 1, next)
+        let end = limit < size && last < marks.count ? marks[last].position : size
+        return start..<min((end + block - 1) / block * block, start + full, size)
     }
 
     /// - Parameter range: from `range(at:of:_:)`.

@@ -57,6 +57,7 @@ struct SliceQuery: ArchiveQuery {
     }
 
     mutating func run(_ parts: inout ArchiveParts) throws(Interruption) -> ArchiveSlice {
+        parts.wantedBytes = read.maxBytes
         var found: ArchiveSlice
         if let slice { found = slice } else { found = try batches(&parts) }
         guard read.isCommitted, !found.records.isEmpty else { return found }
@@ -100,9 +101,11 @@ struct SliceQuery: ArchiveQuery {
         guard header.nextOffset <= bound, header.sizeInBytes <= read.maxBytes || read.minOneBatch
         else { return nothing }
 
-        // Further batches come along only as far as the first one's range goes, so nothing is copied.
+        // Further batches come along only as far as the first one's range goes, so nothing is copied. A crowded
+        // cache may not keep the range in which that batch ends, so then a copy is the lesser cost.
         let start = walk.position
-        let range = parts.range(at: start, of: piece, index)
+        let edge = parts.isCrowded ? min(start + header.sizeInBytes, Int(piece.size)) - 1 : start
+        let range = parts.range(at: edge, of: piece, index)
         let stop = start + min(read.maxBytes, range.upperBound - start)
         var end = header.nextOffset
         walk.pass(header)

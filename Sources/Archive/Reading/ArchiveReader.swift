@@ -13,8 +13,7 @@ package final class ArchiveReader: Sendable {
     let world: World
     let after: ArchiveTimer
     private let cache: PartCache
-    /// How many ranges ahead a lone reader may have.
-    private let readAheadLimit: Int
+    private let cacheBytes: Int
 
     /// - Parameters:
     ///   - cacheBytes: for parts in memory and for requests under way together.
@@ -28,8 +27,7 @@ package final class ArchiveReader: Sendable {
         self.sizes = sizes
         self.after = after
         cache = PartCache(store, limit: cacheBytes, clock: world.clock, after: after)
-        // Otherwise the next range would push out the one that is being read.
-        readAheadLimit = min(cacheBytes / (6 * sizes.rangeBytes), 2)
+        self.cacheBytes = cacheBytes
     }
 
     /// - Parameter bytesPerSecond: nil for no limit.
@@ -45,8 +43,14 @@ package final class ArchiveReader: Sendable {
 
     // MARK: Records
 
-    /// Completes before it returns if all that it needs is in memory. It also loads the next range, and one
-    /// more for a reader that has to wait.
+    /// How many reads may load or hold records at a time. The more readers there are, the shorter their ranges.
+    package var readLimit: Int {
+        let range = min(max(cache.fairRangeBytes, sizes.rangeBytes / 4), sizes.rangeBytes)
+        return max(cacheBytes / (2 * range), 2)
+    }
+
+    /// Completes before it returns if all that it needs is in memory. If the cache has room, it also loads the
+    /// next range, and one more for a reader that has to wait.
     package func read(
         _ read: ArchiveRead, in archive: PartitionArchive,
         then: @escaping ArchiveCompletion<ArchiveSlice>
@@ -56,7 +60,10 @@ package final class ArchiveReader: Sendable {
             return then(result)
         }
         run(SliceQuery(read), in: archive) { [self] result in
-            if case .success = result { readAhead(1, of: read.offset, in: archive) }
+            if case .success(let slice) = result {
+                cache.readers.note(from: read.offset, upTo: slice.end, in: archive)
+                readAhead(1, of: read.offset, in: archive)
+            }
             then(result)
         }
         readAhead(1, of: read.offset, in: archive)
@@ -66,22 +73,26 @@ package final class ArchiveReader: Sendable {
         }
     }
 
-    /// The result of `read` if all that it needs is in memory. It loads nothing.
+    /// The result of `read` if all that it needs is in memory. It loads nothing, but counts as a reader.
     package func cached(_ read: ArchiveRead, in archive: PartitionArchive)
         -> Result<ArchiveSlice, ArchiveError>?
     {
         var query = SliceQuery(read)
         var parts = ArchiveParts(archive, cache, rangeBytes: sizes.rangeBytes)
         do throws(Interruption) {
-            return .success(try query.run(&parts))
+            let slice = try query.run(&parts)
+            cache.readers.note(from: read.offset, upTo: slice.end, in: archive)
+            return .success(slice)
         } catch {
-            guard case .failed(let error) = error else { return nil }
-            return .failure(error)
+            if case .failed(let error) = error { return .failure(error) }
+            cache.readers.note(from: read.offset, upTo: nil, in: archive)
+            return nil
         }
     }
 
     private func readAhead(_ distance: Int, of offset: Offset, in archive: PartitionArchive) {
-        guard distance <= readAheadLimit else { return }
+        // Otherwise it would push out a range that is being read.
+        guard distance <= cache.fairRangeBytes / sizes.rangeBytes else { return }
         run(ReadAhead(offset: offset, distance: distance), in: archive, isOptional: true) { _ in }
     }
 
@@ -112,7 +123,7 @@ package final class ArchiveReader: Sendable {
     }
 
     /// The trim that retention asks for; nil if it would change nothing. Whole pieces go, oldest first. It
-    /// also measures a head whose size is out of date.
+    /// also measures a head whose size is out of date. It does not need the store if the head shows that all pieces go.
     ///
     /// - Parameter sizeLimit: how many bytes the archive must keep. It may be negative.
     package func trim(
@@ -121,6 +132,7 @@ package final class ArchiveReader: Sendable {
     ) {
         let query = TrimQuery(oldestKept: oldestKept, sizeLimit: sizeLimit)
         guard query.mayChange(archive.head) else { return then(.success(nil)) }
+        if let trim = query.trimOfAll(archive.head) { return then(.success(trim)) }
         run(query, in: archive, then: then)
     }
 

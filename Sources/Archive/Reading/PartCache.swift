@@ -31,9 +31,16 @@ final class PartCache: Sendable {
     private struct State {
         var slots: [PartRequest.Place: Slot] = [:]
         var loads: [PartRequest.Place: [ArchiveCompletion<any Sendable>]] = [:]
+        /// By key, the ranges that are in `slots` or in `loads`.
+        var ranges: [String: [Range<Int>]] = [:]
         var cost = 0
         var uses = 0
         var waiters = 0
+
+        mutating func forget(_ place: PartRequest.Place) {
+            ranges[place.key]?.removeAll { $0 == place.range }
+            if ranges[place.key]?.isEmpty == true { ranges[place.key] = nil }
+        }
     }
 
     private static let waiterLimit = 65_536
@@ -41,6 +48,7 @@ final class PartCache: Sendable {
     private static let slotBytes = 256
 
     let transfers: Transfers
+    let readers: ActiveReaders
     private let state = Guarded(State())
     private let store: any ObjectStore
     private let partLimit: Int
@@ -49,9 +57,19 @@ final class PartCache: Sendable {
         self.store = store
         partLimit = limit - limit / 2
         transfers = Transfers(capacity: limit / 2, clock: clock, after: after)
+        readers = ActiveReaders(clock: clock)
     }
 
     var cost: Int { state.withLock { $0.cost } }
+
+    /// How large a range can be if none is to push out another before that has been read. A reader uses three: the
+    /// one in which a batch begins, the one in which it ends, and the next.
+    var fairRangeBytes: Int { partLimit / (3 * max(readers.count, 1)) }
+
+    /// The ranges of an object that hold `position`, and are in memory or on their way.
+    func ranges(of key: String, holding position: Int) -> [Range<Int>] {
+        state.withLock { $0.ranges[key]?.filter { $0.contains(position) } ?? [] }
+    }
 
     func part(at place: PartRequest.Place) -> (any Sendable)? {
         state.withLock { state in
@@ -74,6 +92,7 @@ final class PartCache: Sendable {
                 return (.failure(.busy), false)
             }
             state.waiters += 1
+            if isFirst { state.ranges[place.key, default: []].append(place.range) }
             state.loads[place, default: []].append(then)
             return (nil, isFirst)
         }
@@ -103,6 +122,7 @@ final class PartCache: Sendable {
             let waiters = state.loads.removeValue(forKey: place) ?? []
             state.waiters -= waiters.count
             if let loaded { insert(loaded, cost: size + Self.slotBytes, at: place, &state) }
+            if state.slots[place] == nil { state.forget(place) }
             return waiters
         }
         transfers.count(bytes: loaded == nil ? nil : size)
@@ -120,6 +140,7 @@ final class PartCache: Sendable {
             for (old, slot) in state.slots.sorted(by: { $0.value.lastUse < $1.value.lastUse }) {
                 if state.cost <= target { break }
                 state.slots[old] = nil
+                state.forget(old)
                 state.cost -= slot.cost
             }
         }

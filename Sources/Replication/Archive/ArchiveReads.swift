@@ -10,8 +10,8 @@ internal import ApusWireProtocol
 /// States of a read: *loading*; *loaded*, which is kept for its fetch, so that the cache cannot drop it first;
 /// *failed*, which stands while it is tried again once a second. Each change wakes the partition's fetches.
 ///
-/// Callable from any thread. Bound: `slots` reads that hold records, and 10,000 in all. A fetch beyond that gets
-/// only what is cached.
+/// Callable from any thread. Bound: the reader's `readLimit` for reads that load or hold records, which are the
+/// *slots*, and 10,000 in all. A fetch beyond that gets only what is cached.
 final class ArchiveReads: Sendable {
     enum Outcome {
         case waiting
@@ -56,14 +56,12 @@ final class ArchiveReads: Sendable {
     private static let keptMilliseconds: Int64 = 10_000
 
     private let reader: ArchiveReader
-    private let slots: Int
     private let scope: Scope
     private let clock: any Clock
     private let state = Guarded(State())
 
-    init(_ reader: ArchiveReader, slots: Int, scope: Scope, clock: any Clock) {
+    init(_ reader: ArchiveReader, scope: Scope, clock: any Clock) {
         self.reader = reader
-        self.slots = slots
         self.scope = scope
         self.clock = clock
     }
@@ -73,9 +71,9 @@ final class ArchiveReads: Sendable {
         _ request: ArchiveRead, in archive: PartitionArchive, of partition: Partition
     ) -> Outcome {
         let key = key(request.offset, request.isCommitted, archive, partition)
-        let now = clock.monotonic()
+        let (now, slots) = (clock.monotonic(), reader.readLimit)
         let (mustStart, isKnown) = state.withLock { state in
-            (begin(key, at: now, &state), state.entries[key] != nil)
+            (begin(key, at: now, slots: slots, &state), state.entries[key] != nil)
         }
         guard isKnown else {
             let cached = reader.cached(request, in: archive)
@@ -138,7 +136,8 @@ final class ArchiveReads: Sendable {
     }
 
     /// Returns whether the caller is to start the read.
-    private func begin(_ key: Key, at now: MonotonicTime, _ state: inout State) -> Bool {
+    private func begin(_ key: Key, at now: MonotonicTime, slots: Int, _ state: inout State) -> Bool
+    {
         if let entry = state.entries[key] {
             guard entry.hasFailed, !entry.isLoading,
                 now.milliseconds(since: entry.since) >= Self.retryMilliseconds
@@ -146,22 +145,23 @@ final class ArchiveReads: Sendable {
         } else if state.entries.count >= Self.limit {
             return false
         }
-        guard makeRoom(at: now, &state) else { return false }
+        guard makeRoom(at: now, slots: slots, &state) else { return false }
         state.lastNumber += 1
         state.loadingCount += 1
         state.entries[key, default: Entry(since: now, number: state.lastNumber)].isLoading = true
         return true
     }
 
-    private func makeRoom(at now: MonotonicTime, _ state: inout State) -> Bool {
-        if state.loadingCount + state.held.count < slots { return true }
-        let spare = state.held.first { key in
-            guard let entry = state.entries[key] else { return true }
-            return entry.wasTaken
-                || now.milliseconds(since: entry.since) >= Self.keptMilliseconds / 10
+    private func makeRoom(at now: MonotonicTime, slots: Int, _ state: inout State) -> Bool {
+        while state.loadingCount + state.held.count >= slots {
+            let spare = state.held.first { key in
+                guard let entry = state.entries[key] else { return true }
+                return entry.wasTaken
+                    || now.milliseconds(since: entry.since) >= Self.keptMilliseconds / 10
+            }
+            guard let spare else { return false }
+            remove(spare, &state)
         }
-        guard let spare else { return false }
-        remove(spare, &state)
         return true
     }
 

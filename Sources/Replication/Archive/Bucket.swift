@@ -49,10 +49,8 @@ package final class Bucket: Sendable {
             delay, job in
             scope.execute { scope.schedule(after: delay, job) }
         }
-        uploads = ArchiveUploads(reader, width: 2)
-        // Each read brings one range ahead.
-        let slots = max(cacheBytes / (2 * settings.rangeBytes), 2)
-        reads = ArchiveReads(reader, slots: slots, scope: scope, clock: world.clock)
+        uploads = ArchiveUploads(reader, memoryBytes: cacheBytes)
+        reads = ArchiveReads(reader, scope: scope, clock: world.clock)
         trims = LoopBound(HeadChanges(in: scope, send: send), on: loop)
     }
 
