@@ -76,6 +76,13 @@ extension LogContents {
             && standing(toward: head) == .meets
     }
 
+    /// The time from which local retention counts a segment's age. It is no later than the last write to the file,
+    /// so that a timestamp in the future does not keep archived records on the disk.
+    mutating func evictionTime(ofSegment index: Int, now: Timestamp) throws(LogError) -> Timestamp {
+        let latest = try latestTimestamp(ofSegment: index, now: now)
+        return min(latest, try modified(ofSegment: index, now: now))
+    }
+
     /// The file that `archive` calls for, if it is not the stored one. An older start does no harm.
     var dueArchiveFile: ArchiveFile? {
         guard let archive, let id = archive.id, archive.stored?.archive != id else { return nil }

@@ -53,8 +53,11 @@ extension LogContents {
     /// - with `cleanup.policy=delete`, those beyond `retention.ms` or `retention.bytes`.
     ///
     /// A segment with records at or above `highWatermark` always stays.
+    ///
+    /// - Parameter isEviction: the archive keeps the records, so ages count from `evictionTime`.
     mutating func countDeletable(
-        now: Timestamp, byAge: Bool, highWatermark: Offset, _ configuration: LogConfiguration
+        now: Timestamp, byAge: Bool, isEviction: Bool = false, highWatermark: Offset,
+        _ configuration: LogConfiguration
     ) throws(LogError) -> Int {
         var deletable = 0
         var excess = Int64.max
@@ -72,8 +75,11 @@ extension LogContents {
                 && (!isLast || !byAge || context.isFull.load(ordering: .relaxed))
             if configuration.cleanup.contains(.delete) {
                 isDeletable = isDeletable || (bySize && excess >= size)
-                if !isDeletable, byAge {
-                    isDeletable = try isExpired(deletable, now: now, configuration)
+                if !isDeletable, byAge, let oldest = configuration.oldestKept(at: now) {
+                    isDeletable =
+                        try isEviction
+                        ? evictionTime(ofSegment: deletable, now: now) < oldest
+                        : isExpired(deletable, now: now, oldest: oldest)
                 }
             }
             if !isDeletable { break }
@@ -84,9 +90,8 @@ extension LogContents {
     }
 
     private mutating func isExpired(
-        _ index: Int, now: Timestamp, _ configuration: LogConfiguration
+        _ index: Int, now: Timestamp, oldest: Timestamp
     ) throws(LogError) -> Bool {
-        guard let oldest = configuration.oldestKept(at: now) else { return false }
         guard try latestTimestamp(ofSegment: index, now: now) < oldest else {
             try warnOfFuture(inSegment: index, now: now, oldest: oldest)
             return false

@@ -120,7 +120,7 @@ extension Log {
                     head.nextOffset, bound, contents.highWatermark ?? contents.endOffset,
                     contents.endOffset)
                 var count = try contents.countDeletable(
-                    now: now, byAge: true, highWatermark: end, local)
+                    now: now, byAge: true, isEviction: true, highWatermark: end, local)
                 if count == contents.segments.count, try !contents.rollForDeletion(now: now, local)
                 {
                     count -= 1
@@ -146,7 +146,7 @@ extension Log {
                     !isActive || contents.segments[0].size >= least
                 else { return nil }
                 if end <= head.nextOffset {
-                    return (end, try contents.latestTimestamp(ofSegment: 0, now: now))
+                    return (end, try contents.evictionTime(ofSegment: 0, now: now))
                 }
                 if isActive { try contents.roll(at: end, now: now, configuration) }
                 return nil
