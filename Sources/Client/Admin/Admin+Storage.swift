@@ -10,6 +10,8 @@ package struct LogDirectoryUse: Sendable {
     package let freeBytes: Int64?
     /// The bytes of each replica in it.
     package let sizes: [TopicPartition: Int64]
+    /// The bytes of those with archived records, in the bucket and on the disk together. No record counts twice.
+    package var sizesWithArchives: [TopicPartition: Int64] = [:]
 }
 
 /// What one broker says of its log directories and of itself.
@@ -82,14 +84,17 @@ extension Admin {
 extension LogDirectoryUse {
     fileprivate init(_ result: DescribeLogDirsResponse.DescribeLogDirsResult, of broker: BrokerID) {
         var sizes: [TopicPartition: Int64] = [:]
+        var withArchives = sizes
         for topic in result.topics {
             for part in topic.partitions {
                 let index = PartitionIndex(part.partitionIndex)
-                sizes[TopicPartition(topic: topic.name, partition: index)] = part.partitionSize
+                let id = TopicPartition(topic: topic.name, partition: index)
+                (sizes[id], withArchives[id]) = (part.partitionSize, part.sizeWithArchive)
             }
         }
         self.init(
             broker: broker, path: result.logDir, isOffline: result.errorCode != 0,
-            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes)
+            freeBytes: result.usableBytes < 0 ? nil : result.usableBytes, sizes: sizes,
+            sizesWithArchives: withArchives)
     }
 }

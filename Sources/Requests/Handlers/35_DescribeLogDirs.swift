@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
@@ -9,7 +10,8 @@ internal import ApusWireProtocol
 /// and usable bytes of the disk from 4 on (KIP-827). An offline directory is listed with
 /// KAFKA_STORAGE_ERROR. A replica on its way to another directory is in both, in the new one as a future
 /// replica with its lag (KIP-113). Version 5 says which directories are cordoned (KIP-1066).
-/// A tagged field of Apus has what is wrong with the broker (`TroubleReport`).
+/// A tagged field of Apus has what is wrong with the broker (`TroubleReport`). Sizes are those on the disk, as in
+/// Kafka. Another tagged field has a tiered partition's size with its archive.
 struct DescribeLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...5
 
@@ -81,6 +83,10 @@ struct DescribeLogDirsHandler: RequestHandler {
         return response
     }
 
+    private func head(of id: TopicPartition) -> ArchiveHead? {
+        view.now.image.topic(named: id.topic)?.archive?.head(of: id.partition)
+    }
+
     private func describe(
         _ log: Log, isCopy: Bool
     ) -> DescribeLogDirsResponse.DescribeLogDirsPartition? {
@@ -89,6 +95,10 @@ struct DescribeLogDirsHandler: RequestHandler {
         partition.isFutureKey = isCopy
         do throws(LogError) {
             partition.partitionSize = Int64(try log.extent.sizeInBytes)
+            if !isCopy, let head = head(of: log.topicPartition), !head.isEmpty {
+                let unarchived = try log.storedBytes(from: head.end, upTo: try log.logEndOffset)
+                partition.sizeWithArchive = min(head.size, .max - unarchived) + unarchived
+            }
             if isCopy {
                 let whole = storage.directories.lazy.compactMap { $0.log(log.topicPartition) }.first
                 let end = try whole?.logEndOffset ?? .zero

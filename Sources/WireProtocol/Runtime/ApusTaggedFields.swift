@@ -82,6 +82,24 @@ extension DescribeLogDirsResponse.DescribeLogDirsResult {
     }
 }
 
+extension DescribeLogDirsResponse.DescribeLogDirsPartition {
+    /// The bytes of the archive, and of the replica's records after it; nil unless the partition has archived records.
+    package var sizeWithArchive: Int64? {
+        get {
+            guard let field = unknownTaggedFields.apusField else { return nil }
+            var reader = ByteReader(field)
+            return try? reader.readInt64()
+        }
+        set {
+            unknownTaggedFields.apusField = newValue.map { size in
+                var writer = ByteWriter()
+                writer.write(size)
+                return writer.finish()
+            }
+        }
+    }
+}
+
 extension ListPartitionReassignmentsResponse {
     /// What the controller's balancer does or waits for, a sentence each. Empty while it is off.
     package var balancerStatus: [String] {

@@ -6,9 +6,9 @@ struct TopicList: ClusterCommand {
     static let help = """
         usage: apus topic list [OPTION]...
 
-        Lists topics. RECORDS counts offsets, SIZE is the bytes of one replica on disk,
-        PER-MINUTE counts from the first record with a timestamp in the last minute,
-        and LAG is that of the slowest group. A dash means not known.
+        Lists topics. RECORDS counts offsets, SIZE is the bytes of one replica with its
+        archive, PER-MINUTE counts from the first record with a timestamp in the last
+        minute, and LAG is that of the slowest group. A dash means not known.
 
           --internal              includes internal topics
           --names                 names only, one per line; sends far fewer requests
@@ -26,6 +26,7 @@ struct TopicList: ClusterCommand {
         let topic: ClusterMetadata.Topic
         let records: Int64?
         let size: Int64?
+        let localSize: Int64?
         let lastMinute: Int64?
         let worstLag: Int64?
     }
@@ -51,6 +52,7 @@ struct TopicList: ClusterCommand {
                 .init(nil, "internal") { .flag($0.topic.isInternal) },
                 .init("RECORDS", "records") { .count($0.records) },
                 .init("SIZE", "bytes") { .bytes($0.size) },
+                .init(nil, "localBytes") { .bytes($0.localSize) },
                 .init("PER-MINUTE", "recordsLastMinute") { .count($0.lastMinute) },
                 .init("LAG", "worstLag") { .count($0.worstLag) },
             ])
@@ -75,8 +77,10 @@ struct TopicList: ClusterCommand {
         let recent = try await session.knownOffsets(of: topics, at: .time(minuteAgo))
         let ends = try await session.knownOffsets(of: topics, at: .latest)
         var sizes: [TopicPartition: Int64] = [:]
+        var withArchives = sizes
         for directory in try await session.admin.logDirectories().elements {
             sizes.merge(directory.sizes, uniquingKeysWith: max)
+            withArchives.merge(directory.sizesWithArchives, uniquingKeysWith: max)
         }
         var worstLags: [String: Int64] = [:]
         let groups = try await session.admin.listGroups().groups.map(\.id)
@@ -97,7 +101,8 @@ struct TopicList: ClusterCommand {
             }
             return Row(
                 topic: topic, records: records(since: starts),
-                size: topic.partitionIDs.total { sizes[$0] },
+                size: topic.partitionIDs.total { withArchives[$0] ?? sizes[$0] },
+                localSize: topic.partitionIDs.total { sizes[$0] },
                 lastMinute: records(since: recent), worstLag: worstLags[topic.name])
         }
     }
