@@ -10,6 +10,8 @@ struct ReplicaReader {
     /// Bytes asked for: more than any damage that can be mended.
     private static let byteCount: Int32 = 4 << 20
     private static let milliseconds: Int64 = 30_000
+    /// The other broker may have to get the records from the bucket, and a fetch that does not wait gets none.
+    private static let waitMilliseconds: Int32 = 2000
 
     private let peers: PeerDirectory
 
@@ -52,6 +54,7 @@ struct ReplicaReader {
         topic.partitions = [part]
         var request = FetchRequest()
         request.maxBytes = Self.byteCount
+        (request.minBytes, request.maxWaitMs) = (1, Self.waitMilliseconds)
         request.topics = [topic]
         return request
     }

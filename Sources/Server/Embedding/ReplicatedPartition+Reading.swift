@@ -59,7 +59,9 @@ extension ReplicatedPartition {
         try await retrying { replica in
             // A new leader withholds the end until it knows what was committed.
             if leads(replica) { return try await listOffset(at: -1, ofLeader: true) }
-            let data = try await fetch(from: try await startOffset(), replica, waitMilliseconds: 0)
+            // At the first offset on the disk, so that the bucket is not needed.
+            guard let start = try await listOffset(at: -4) else { return nil }
+            let data = try await fetch(from: start, replica, waitMilliseconds: 0)
             if data.errorCode == ErrorCode.offsetOutOfRange.rawValue { return nil }
             guard try Self.succeeded(data.errorCode) else { return nil }
             return max(data.lastStableOffset, data.logStartOffset)
@@ -100,7 +102,7 @@ extension ReplicatedPartition {
         var request = ListOffsetsRequest()
         (request.isolationLevel, request.topics) = (1, [named])
         request.replicaId = ofLeader ? -1 : ListOffsetsRequest.debuggingReplicaID
-        let found = try Self.only(try await send(request, version: 7).topics.first?.partitions)
+        let found = try Self.only(try await send(request, version: 8).topics.first?.partitions)
         return try Self.succeeded(found.errorCode) ? found.offset : nil
     }
 
