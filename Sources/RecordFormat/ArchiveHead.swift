@@ -21,6 +21,9 @@ package struct ArchiveHead: Sendable, Hashable {
     /// The time from which retention counts the age of the oldest piece. `.none` in an archive that is
     /// not empty means that this and `size` have to be measured again.
     package var oldest: Timestamp
+    /// No piece is younger than this, so retention can drop them all while the bucket is away. It is `.none` if that
+    /// is not known. It only repeats what the manifest says, so heads that differ in nothing else are equal.
+    package var newest = Timestamp.none
 
     /// With the defaults, the first head of a log that starts at `start`.
     package init(
@@ -36,6 +39,19 @@ package struct ArchiveHead: Sendable, Hashable {
         self.lastEpoch = lastEpoch
         self.size = size
         self.oldest = oldest
+    }
+
+    package static func == (left: ArchiveHead, right: ArchiveHead) -> Bool {
+        (left.archive, left.version, left.manifest) == (
+            right.archive, right.version, right.manifest
+        )
+            && (left.start, left.end, left.lastEpoch) == (right.start, right.end, right.lastEpoch)
+            && (left.size, left.oldest) == (right.size, right.oldest)
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(manifest)
+        hasher.combine(start)
     }
 
     package var isEmpty: Bool { start >= end }

@@ -50,6 +50,13 @@ struct TrimQuery: ArchiveQuery {
                 || head.size > sizeLimit ?? .max)
     }
 
+    /// The trim that empties the archive, if the head alone shows that retention keeps none of it.
+    func trimOfAll(_ head: ArchiveHead) -> ArchiveTrim? {
+        let isExpired = head.newest > .none && head.newest < oldestKept ?? .none
+        guard isExpired || sizeLimit ?? .max <= 0 else { return nil }
+        return ArchiveTrim(start: head.end, version: head.version)
+    }
+
     mutating func run(_ parts: inout ArchiveParts) throws(Interruption) -> ArchiveTrim? {
         let head = parts.head
         if start == nil {

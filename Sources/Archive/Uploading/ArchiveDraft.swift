@@ -114,6 +114,7 @@ struct ArchiveDraft: Sendable {
         if let oldest = entries.first(where: { $0.end > head.start }), oldest.isPiece {
             (next.size, next.oldest) = (kept.size, oldest.ageTime)
         }
+        next.newest = kept.reduce(.none) { max($0, $1.ageTime) }
         result.draft.base = next
         (result.draft.entries, result.draft.epochs) = (kept, manifest.epochs)
         (result.draft.newPieces, result.draft.newBytes) = (0, 0)

@@ -176,6 +176,7 @@ package protocol ArchiveHeadFields {
     var lastEpoch: Int32 { get set }
     var size: Int64 { get set }
     var oldestTimestamp: Int64 { get set }
+    var newestTimestamp: Int64 { get set }
 }
 
 extension ArchiveHeadFields {
@@ -185,6 +186,7 @@ extension ArchiveHeadFields {
             (head.version, head.manifest) = (headVersion, manifest)
             (head.end, head.lastEpoch) = (Offset(endOffset), LeaderEpoch(lastEpoch))
             (head.size, head.oldest) = (size, Timestamp(oldestTimestamp))
+            head.newest = Timestamp(newestTimestamp)
             return head
         }
         set {
@@ -193,6 +195,7 @@ extension ArchiveHeadFields {
             (startOffset, endOffset) = (newValue.start.rawValue, newValue.end.rawValue)
             lastEpoch = newValue.lastEpoch.rawValue
             (size, oldestTimestamp) = (newValue.size, newValue.oldest.rawValue)
+            newestTimestamp = newValue.newest.rawValue
         }
     }
 }

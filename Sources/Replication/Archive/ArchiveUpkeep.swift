@@ -108,10 +108,18 @@ struct ArchiveUpkeep: Sendable {
         }
         guard let archive = bucket.archive(of: partition, head) else { return }
         let oldest = now.flatMap { total.oldestKept(at: $0) }
+        // For a bucket that fails. The log can judge by age only if it has all records: an evicted one may be younger.
+        let knowsAges = try log.logStartOffset <= head.start && now != nil
+        let expiredBelow = try? log.startAfterRetention(
+            total, now: now ?? world.clock.wall(), byAge: knowsAges)
         bucket.reader.trim(of: archive, oldestKept: oldest, sizeLimit: sizeLimit) { result in
             switch result {
             case .success(let trim): if let trim { bucket.trim(partition, of: id, in: epoch, trim) }
-            case .failure(let error): bucket.report("retention of \(partition.id) waits: \(error)")
+            case .failure(let error):
+                guard let expiredBelow else {
+                    return bucket.report("retention of \(partition.id) waits: \(error)")
+                }
+                bucket.trim(partition, of: id, in: epoch, ArchiveTrim(start: expiredBelow))
             }
         }
     }

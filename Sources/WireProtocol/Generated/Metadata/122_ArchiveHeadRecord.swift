@@ -20,6 +20,7 @@ package struct ArchiveHeadRecord: MetadataRecordBody {
     package var lastEpoch: Int32 = 0
     package var size: Int64 = 0
     package var oldestTimestamp: Int64 = 0
+    package var newestTimestamp: Int64 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -36,7 +37,13 @@ package struct ArchiveHeadRecord: MetadataRecordBody {
         lastEpoch = try reader.readInt32()
         size = try reader.readInt64()
         oldestTimestamp = try reader.readInt64()
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 0: newestTimestamp = try reader.readInt64()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -50,6 +57,12 @@ package struct ArchiveHeadRecord: MetadataRecordBody {
         writer.write(lastEpoch)
         writer.write(size)
         writer.write(oldestTimestamp)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if newestTimestamp != -1 {
+            var field = ByteWriter(capacity: 64)
+            field.write(newestTimestamp)
+            tags.add(0, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 }
