@@ -27,7 +27,7 @@ extension ObjectStore {
     }
 
     /// Deletes the objects under `prefix` whose keys satisfy `isGarbage`, one at a time, and returns
-    /// their number. It stops at the first error.
+    /// their number. It stops at the first error. `isGarbage` is asked right before each deletion.
     package func delete(
         prefix: String, where isGarbage: @escaping @Sendable (String) -> Bool,
         then: @escaping Completion<Int>
@@ -36,6 +36,7 @@ extension ObjectStore {
         Repetition.run { again in
             let (key, progress) = state.withLock { ($0.keys.popLast(), $0.progress) }
             if let key {
+                guard isGarbage(key) else { return again() }
                 return delete(key) { result in
                     if case .failure(let error) = result { return then(.failure(error)) }
                     state.withLock { $0.progress.count += 1 }
@@ -47,9 +48,7 @@ extension ObjectStore {
                 switch result.flatMap({ advancing($0, from: progress.token) }) {
                 case .failure(let error): then(.failure(error))
                 case .success(let page):
-                    let keys = page.entries.map(\.key).filter {
-                        $0.exact.hasPrefix(prefix) && isGarbage($0)
-                    }
+                    let keys = page.entries.map(\.key).filter { $0.exact.hasPrefix(prefix) }
                     state.withLock { state in
                         state.keys = keys.reversed()
                         state.progress.token = page.next

@@ -44,6 +44,8 @@ package struct ArchiveFolder: Equatable, Sendable {
     package var note = ""
     /// Producer ids below this one are from before the last restore.
     package var restoredProducerIds: Int64 = 0
+    /// The cluster was restored as a drill. It only reads the folder, and stays halted after the restore.
+    package var isDrill = false
 
     package init(name: String, identity: UUID128) {
         self.name = name
@@ -51,14 +53,14 @@ package struct ArchiveFolder: Equatable, Sendable {
     }
 
     /// Whether pieces may be uploaded, and local copies evicted.
-    package var isWritable: Bool { state == .active || state == .restoring }
+    package var isWritable: Bool { !isDrill && (state == .active || state == .restoring) }
 
     package var record: MetadataRecord {
         var record = ArchiveFolderRecord()
         (record.name, record.identity, record.state) = (name, identity, state.rawValue)
         (record.catalogNumber, record.catalogToken) = (catalogNumber, catalogToken)
         (record.firstCatalog, record.note) = (firstCatalog, note)
-        record.restoredProducerIds = restoredProducerIds
+        (record.restoredProducerIds, record.isDrill) = (restoredProducerIds, isDrill)
         return .archiveFolder(record)
     }
 }
@@ -74,7 +76,7 @@ extension MetadataImage {
         folder.state = state
         (folder.catalogNumber, folder.catalogToken) = (record.catalogNumber, record.catalogToken)
         (folder.firstCatalog, folder.note) = (record.firstCatalog, record.note)
-        folder.restoredProducerIds = record.restoredProducerIds
+        (folder.restoredProducerIds, folder.isDrill) = (record.restoredProducerIds, record.isDrill)
         archives.folder = folder
     }
 
@@ -82,6 +84,8 @@ extension MetadataImage {
         guard let topic = topics[record.topicId] else {
             throw InvalidRecord(.unknownTopic(record.topicId))
         }
+        // A restore brings back the archive of a deleted topic.
+        archives.dropped[record.archiveId] = nil
         if topic.archive?.id == record.archiveId { return }
         dropArchive(of: topic)
         let archive = record.archiveId == .zero ? nil : TopicArchive(id: record.archiveId)
@@ -121,6 +125,11 @@ extension MetadataImage {
     package var archiveFolder: ArchiveFolder? { archives.folder }
     /// The ids of the archives whose objects wait for the sweep.
     package var droppedArchives: SharedMap<UUID128, Bool> { archives.dropped }
+
+    /// Whether a topic has the archive. It looks at every topic.
+    package func isArchiveInUse(_ id: UUID128) -> Bool {
+        topics.values.contains { $0.archive?.id == id }
+    }
 }
 
 /// What the image has of tiered storage beside the topics' archives. Level 0 of the feature empties it.

@@ -6,7 +6,7 @@ package import ApusWireProtocol
 ///
 ///     founding --found--> active <--resume-- halted
 ///                         |  ^ '----halt-----^
-///      (no topics) --beginRestore--> restoring --finishRestore--> active
+///      (no topics) --beginRestore--> restoring --finishRestore--> active, or halted for good in a drill
 ///
 /// Each request names the catalog number that its sender knows, and is refused if that is not the current
 /// one. So of two keepers only one gets a number, and a keeper with old metadata halts nothing.
@@ -42,7 +42,7 @@ extension ControllerMachine {
         case (.commitCatalog, .active) where isCurrent: try folder.takeCatalog(of: request)
         case (.halt, .active) where isCurrent: (folder.state, folder.note) = (.halted, request.note)
         case (.halt, .halted): return []
-        case (.resume, .halted) where isCurrent:
+        case (.resume, .halted) where isCurrent && !folder.isDrill:
             try folder.takeCatalog(of: request)
             (folder.state, folder.firstCatalog, folder.note) = (.active, folder.catalogNumber, "")
         case (.forget, .active):
@@ -51,8 +51,10 @@ extension ControllerMachine {
                 .map { .droppedArchive(DroppedArchiveRecord($0, isSwept: true)) }
         case (.restoreRecords, .restoring) where isCurrent:
             return try recordsRestoring(request.records.map(\.value), context)
-        case (.finishRestore, .restoring) where isCurrent: folder.state = .active
+        case (.finishRestore, .restoring) where isCurrent:
+            folder.state = folder.isDrill ? .halted : .active
         case (.finishRestore, .active): return []
+        case (.finishRestore, .halted) where folder.isDrill: return []
         default: throw Self.outdatedFolder
         }
         return [folder.record]

@@ -1,5 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// Restores a lost cluster's metadata from the records of a catalog.
@@ -10,7 +11,11 @@ extension ControllerMachine {
     func recordsBeginningRestore(
         _ request: AlterArchiveFolderRequest, _ context: DecisionContext
     ) throws(Refusal) -> [MetadataRecord] {
-        if image.archiveFolder?.hasCatalog(of: request) == true { return [] }
+        if let own = image.archiveFolder, own.state == .restoring, own.hasCatalog(of: request),
+            own.isDrill == request.isDrill
+        {
+            return []
+        }
         guard image.archiveFolder?.catalogNumber ?? 0 == request.knownCatalog else {
             throw Self.outdatedFolder
         }
@@ -24,7 +29,7 @@ extension ControllerMachine {
             !request.name.isEmpty
         else { throw Refusal(.invalidRequest, "The catalog's name or producer ids are not valid.") }
         var folder = ArchiveFolder(name: request.name, identity: request.identity)
-        (folder.state, folder.note) = (.restoring, request.note)
+        (folder.state, folder.note, folder.isDrill) = (.restoring, request.note, request.isDrill)
         (folder.catalogNumber, folder.catalogToken) = (request.catalogNumber, request.catalogToken)
         folder.firstCatalog = request.catalogNumber
         folder.restoredProducerIds = used + ForcedQuorum.producerIDGap
@@ -47,7 +52,10 @@ extension ControllerMachine {
         if case .topic(let topic)? = given.first {
             records = try recordsRestoring(topic, given.dropFirst(), context)
         } else if given.allSatisfy(\.isOfWholeCluster) {
-            records = given
+            records = given.filter {
+                guard case .droppedArchive(let dropped) = $0 else { return true }
+                return !image.isArchiveInUse(dropped.archiveId)
+            }
         } else {
             throw Self.unrestorable("a record has no place in a restore")
         }
@@ -62,7 +70,7 @@ extension ControllerMachine {
     private func recordsRestoring(
         _ topic: TopicRecord, _ parts: ArraySlice<MetadataRecord>, _ context: DecisionContext
     ) throws(Refusal) -> [MetadataRecord] {
-        if image.topic(topic.topicId) != nil { return [] }
+        if let restored = image.topic(topic.topicId) { return restored.repairedHeads(among: parts) }
         guard image.topic(named: topic.name) == nil else {
             throw Refusal(
                 .topicAlreadyExists,
@@ -78,7 +86,7 @@ extension ControllerMachine {
             partitions: former.count, replicationFactor: min(factor, image.placeableBrokerCount),
             context)
         var placed = try partitionRecords(of: topic.topicId, from: 0, on: assignments)[...]
-        return [.topic(topic)]
+        return recordsReviving(parts) + [.topic(topic)]
             + parts.map { part in
                 guard case .partition(let old) = part, case .partition(var new)? = placed.popFirst()
                 else { return part }
@@ -88,8 +96,32 @@ extension ControllerMachine {
             }
     }
 
+    /// Takes the archive of a deleted topic away from the sweep. Replay does that too, but not on the nodes of
+    /// an earlier release.
+    private func recordsReviving(_ parts: ArraySlice<MetadataRecord>) -> [MetadataRecord] {
+        parts.compactMap { part in
+            guard case .topicArchive(let record) = part,
+                image.droppedArchives[record.archiveId] != nil
+            else { return nil }
+            return .droppedArchive(DroppedArchiveRecord(record.archiveId, isSwept: true))
+        }
+    }
+
     private static func unrestorable(_ reason: String) -> Refusal {
         Refusal(.invalidRequest, "The catalog cannot be restored: \(reason).")
+    }
+}
+
+extension TopicImage {
+    /// The heads that a later run of a restore has repaired since an earlier one restored the topic.
+    fileprivate func repairedHeads(among parts: ArraySlice<MetadataRecord>) -> [MetadataRecord] {
+        parts.filter { part in
+            guard case .archiveHead(let record) = part, record.topicId == id,
+                let head = archive?.head(of: PartitionIndex(record.partitionId))
+            else { return false }
+            return record.headVersion > head.version && record.head.end == head.end
+                && record.head.start >= head.start
+        }
     }
 }
 
