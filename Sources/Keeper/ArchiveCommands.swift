@@ -7,128 +7,155 @@ internal import ApusWireProtocol
 
 /// Carries out `apus archive resume` and `restore`. On the scope's loop.
 ///
-/// At most one restore runs on a broker. A request for another one waits for it.
+/// A command may take longer than a request may wait. It then goes on, and the same request waits for it again.
+/// A broker runs at most one command of each kind, and a different request of that kind has to wait.
 final class ArchiveCommands {
     typealias Answer = (ManageArchiveResponse) -> Void
 
-    private static let longestWait: Int32 = 60_000
+    private final class Run {
+        let request: ManageArchiveRequest
+        var waiting: [Int: Answer] = [:]
+        var progress: () -> String = { "reading the catalog" }
+        /// Of a command that ended while nobody waited.
+        var outcome: ManageArchiveResponse?
+
+        init(_ request: ManageArchiveRequest) { self.request = request }
+    }
+
+    /// How long a request may wait, and how long an outcome waits for its request, in milliseconds.
+    private static let (longestWait, outcomeLife): (Int32, Int64) = (60_000, 10_000)
 
     private let context: KeeperContext
     private let scope: Scope
-    /// Those who wait for the restore; nil while none runs.
-    private var waiting: [Int: Answer]?
+    private var runs: [ArchiveCommand: Run] = [:]
     private var lastWaiter = 0
-    private var restore: Restore?
-    /// Of a restore that ended while nobody waited.
-    private var unheardFailure: Refusal?
 
     init(_ context: KeeperContext, in scope: Scope) {
         self.context = context
         self.scope = scope
     }
 
-    /// Takes the folder back with a number that is ahead of every listed one, which halts the other cluster.
-    func resume(_ answer: @escaping Answer) {
-        guard let folder = context.cluster.image.archiveFolder, folder.state == .halted else {
-            return answer(context.response)
+    func perform(
+        _ command: ArchiveCommand, _ request: ManageArchiveRequest, _ answer: @escaping Answer
+    ) {
+        let timeout = Int64(min(max(request.timeoutMs, 0), Self.longestWait))
+        if let ended = runs[command], let outcome = ended.outcome {
+            runs[command] = nil
+            if ended.request.asksTheSame(as: request) { return answer(outcome) }
         }
-        let listed = scope.callback { [self] (result: Result<[ListedCatalog], ArchiveError>) in
-            switch result {
-            case .failure(let error): answer(.init(Refusal(error)))
-            case .success(let catalogs):
-                let last = max(catalogs.last?.name.number ?? 0, folder.catalogNumber)
-                let name = CatalogName(
-                    number: last + ListedCatalog.takeoverGap, token: .random(context.world.random))
-                var response = context.response
-                response.catalogNumber = name.number
-                let altered = scope.callback { [response] (refusal: Refusal?) in
-                    answer(refusal.map(ManageArchiveResponse.init) ?? response)
-                }
-                context.cluster.alter(folder.request(.resume, catalog: name), altered)
-            }
+        let isNew = runs[command] == nil
+        let run = runs[command] ?? Run(request)
+        guard run.request.asksTheSame(as: request) else {
+            let busy = Refusal(.requestTimedOut, "waiting for the same command with other options")
+            return scope.schedule(after: timeout) { answer(.init(busy)) }
         }
-        context.catalogs(of: folder.name).list(listed)
-    }
-
-    func planRestore(of folder: String?, _ answer: @escaping Answer) {
-        unheardFailure = nil
-        if isRestored(folder) { return answer(context.response) }
-        search(folder) { [self] result in
-            switch result {
-            case .failure(let refusal): answer(.init(refusal))
-            case .success(let source):
-                var response = context.response
-                (response.folder, response.state) = (
-                    source.folder, "\(ArchiveFolder.State.restoring)"
-                )
-                response.catalogNumber = source.catalog.name.number
-                response.catalogTimeMs = source.catalog.written.rawValue
-                response.topics = source.plan.topics
-                response.groupCount = Int32(clamping: source.plan.catalog.groups.count)
-                response.warnings = source.warnings + source.plan.losses(in: context.cluster.image)
-                answer(response)
-            }
-        }
-    }
-
-    func restore(_ request: ManageArchiveRequest, _ answer: @escaping Answer) {
-        let isRunning = waiting != nil
-        if !isRunning, isRestored(request.folder) { return answer(context.response) }
-        if let failure = unheardFailure.take() { return answer(.init(failure)) }
         lastWaiter += 1
         let number = lastWaiter
-        waiting = (waiting ?? [:]).merging([number: answer]) { $1 }
-        scope.schedule(after: Int64(min(max(request.timeoutMs, 0), Self.longestWait))) { [self] in
-            let progress = restore?.progress ?? "reading the catalog"
-            waiting?.removeValue(forKey: number)?(.init(Refusal(.requestTimedOut, progress)))
-        }
-        if isRunning { return }
-        search(request.folder) { [self] result in
-            switch result {
-            case .failure(let refusal): finishRestore(refusal)
-            case .success(let source):
-                let name = "\(source.catalog.name.note) of folder \(source.folder)"
-                context.world.log(.info, "restoring the cluster from \(name)")
-                restore = Restore(source, context, scope) { [weak self] in self?.finishRestore($0) }
-                restore?.run()
+        (runs[command], run.waiting[number]) = (run, answer)
+        if command == .restore || request.isPolling {
+            scope.schedule(after: timeout) {
+                run.waiting.removeValue(forKey: number)?(
+                    .init(Refusal(.requestTimedOut, run.progress())))
             }
         }
+        if isNew { begin(command, run) { [self] in finish(command, run, with: $0) } }
     }
 
-    private func finishRestore(_ failure: Refusal?) {
-        let answers = (waiting.take() ?? [:]).sorted { $0.key < $1.key }
-        restore = nil
-        if answers.isEmpty { unheardFailure = failure }
-        context.world.log(
-            failure == nil ? .info : .warn,
-            failure.map { "the restore has failed: \($0.message)" } ?? "the cluster is restored")
-        for (_, answer) in answers {
-            answer(failure.map(ManageArchiveResponse.init) ?? context.response)
+    private func finish(_ command: ArchiveCommand, _ run: Run, with response: ManageArchiveResponse)
+    {
+        run.progress = { "" }
+        let answers = exchange(&run.waiting, with: [:]).sorted { $0.key < $1.key }
+        for (_, answer) in answers { answer(response) }
+        guard answers.isEmpty else {
+            runs[command] = nil
+            return
+        }
+        run.outcome = response
+        scope.schedule(after: Self.outcomeLife) { [self] in
+            if runs[command] === run { runs[command] = nil }
         }
     }
 
-    /// Whether the cluster has its topics from a finished restore of that folder.
-    private func isRestored(_ name: String?) -> Bool {
-        let image = context.cluster.image
-        guard let folder = image.archiveFolder, folder.restoredProducerIds > 0,
-            folder.state != .restoring
-        else { return false }
-        return name == nil || name?.exact == folder.name.exact
+    private func begin(_ command: ArchiveCommand, _ run: Run, _ done: @escaping Answer) {
+        let request = run.request
+        switch command {
+        case .describe: done(context.response)
+        case .resume:
+            run.progress = { "comparing this cluster's records with the bucket's" }
+            Resume(context, scope, done: done).run(discardsOther: request.discardsOther)
+        case .listCatalogs:
+            RestoreSearch(request, context, scope) { done(.init($0)) }.list {
+                [self] folder, catalogs in
+                var response = context.response
+                response.folder = folder
+                response.catalogs = catalogs.messages {
+                    ($0.number, $0.timeMs) = ($1.name.number, $1.written.rawValue)
+                }
+                done(response)
+            }
+        case .planRestore: check(run, done) { [self] in done($0.response(in: context)) }
+        case .restore: check(run, done) { [self] in restore($0, run, done) }
+        }
     }
 
-    private func search(
-        _ folder: String?, _ done: @escaping (Result<RestoreSource, Refusal>) -> Void
+    // MARK: Restoring
+
+    /// Finds and checks the catalog. If there is nothing to restore, it calls `done` instead of `next`.
+    private func check(
+        _ run: Run, _ done: @escaping Answer, then next: @escaping (RestoreCheck) -> Void
     ) {
-        let image = context.cluster.image
-        let topics = image.topicIDs.names.lazy.filter { !TopicName.isInternal($0) }.prefix(10)
-        let names = Array(topics).joined(separator: ", ")
+        let (request, image) = (run.request, context.cluster.image)
+        let names = image.topicIDs.names.filter { !TopicName.isInternal($0) }
+        if isRestored(as: request) { return done(context.response) }
         guard names.isEmpty || image.archiveFolder?.state == .restoring else {
             let reason =
-                "A restore needs a cluster without topics, and this one has \(names). If clients have "
-                + "created them, stop the clients and delete the topics."
-            return done(.failure(Refusal(.topicAlreadyExists, reason)))
+                "A restore needs a cluster without topics, and this one has \(Array(names).shortList). "
+                + "Start brokers on empty log directories, keep clients away, and restore there."
+            return done(.init(Refusal(.topicAlreadyExists, reason), advice: .restoreOnEmptyDisks))
         }
-        RestoreSearch(context, scope, done: done).run(folder: folder)
+        let fail: (Refusal) -> Void = { done(.init($0)) }
+        RestoreSearch(request, context, scope, fail: fail).run { [self] source in
+            let check = RestoreCheck(source, request, context, scope, fail: fail)
+            run.progress = { check.progress }
+            check.run { next(check) }
+        }
+    }
+
+    private func restore(_ check: RestoreCheck, _ run: Run, _ done: @escaping Answer) {
+        let (source, plan) = (check.source, check.response(in: context))
+        let name = "\(source.catalog.name.note) of folder \(source.folder)"
+        context.world.log(.info, "restoring the cluster from \(name)")
+        for sentence in check.warnings { context.world.log(.warn, "restore: \(sentence)") }
+        let restore = Restore(check, context, scope) { [self] failure in
+            if let failure {
+                context.world.log(.warn, "the restore has failed: \(failure.message)")
+                return done(.init(failure))
+            }
+            context.world.log(.info, "the cluster is restored")
+            var response = context.response
+            (response.warnings, response.lostRanges) = (plan.warnings, plan.lostRanges)
+            done(response)
+        }
+        run.progress = { restore.progress }
+        restore.run()
+    }
+
+    /// Whether the cluster has its topics from a finished restore like this one, and nothing has halted it since.
+    private func isRestored(as request: ManageArchiveRequest) -> Bool {
+        guard let folder = context.cluster.image.archiveFolder, folder.restoredProducerIds > 0,
+            folder.isDrill == request.isDrill, folder.state == (folder.isDrill ? .halted : .active)
+        else { return false }
+        return (request.folder == nil || request.folder?.exact == folder.name.exact)
+            && (request.catalogNumber < 0 || request.catalogNumber == folder.notedCatalog)
+    }
+}
+
+extension ManageArchiveRequest {
+    fileprivate func asksTheSame(as other: Self) -> Bool {
+        folder?.exact == other.folder?.exact && catalogNumber == other.catalogNumber
+            && [isDrill, keepsExpired, keepsOffsets, discardsOther] == [
+                other.isDrill, other.keepsExpired, other.keepsOffsets, other.discardsOther,
+            ]
     }
 }
 
@@ -138,15 +165,20 @@ extension KeeperContext {
         let folder = cluster.image.archiveFolder
         var response = ManageArchiveResponse()
         (response.location, response.folder) = (store.location, folder?.name ?? "")
+        response.isDrill = folder?.isDrill == true
         response.state = folder.map { "\($0.state)" } ?? "unused"
+        if response.isDrill, folder?.state == .halted { response.state = "drill" }
         response.catalogNumber = folder?.catalogNumber ?? 0
         return response
     }
 }
 
 extension ManageArchiveResponse {
-    init(_ refusal: Refusal) {
+    init(_ refusal: Refusal) { self.init(refusal, advice: .nothing) }
+
+    init(_ refusal: Refusal, advice: ArchiveAdvice) {
         self.init()
         (errorCode, errorMessage) = (refusal.code.rawValue, refusal.message)
+        self.advice = advice.rawValue
     }
 }

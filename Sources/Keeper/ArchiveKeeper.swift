@@ -6,6 +6,17 @@ package import ApusPrimitives
 package import ApusSettings
 package import ApusWireProtocol
 
+/// What the metrics show of a broker's keeper.
+package struct KeeperCondition: Sendable {
+    /// It is false in a drill, which never archives.
+    package var isHalted = false
+    package var isRestoring = false
+    /// Why catalogs or sweeps fail.
+    package var problem: String?
+    /// How long ago the newest catalog was last up to date. It is 0 on all brokers but the keeper.
+    package var catalogLagMilliseconds: Int64 = 0
+}
+
 /// A broker's part in keeping the cluster's folder: the keeper's rounds, the operator's commands, and what
 /// the health check is told. Callable from any thread.
 package final class ArchiveKeeper: Sendable {
@@ -20,7 +31,7 @@ package final class ArchiveKeeper: Sendable {
     private let currentSettings: @Sendable () -> ArchiveConfiguration
     private let scope: Scope
     private let parts: LoopBound<Parts>
-    private let problem = Guarded<String?>(nil)
+    private let rounds = Guarded<(problem: String?, catalogTime: MonotonicTime?)>((nil, nil))
 
     /// - Parameter currentSettings: some of them change while the broker runs.
     package init(
@@ -36,8 +47,8 @@ package final class ArchiveKeeper: Sendable {
 
     package func start() {
         scope.execute { [self] in
-            KeeperDriver(context, currentSettings, in: scope) { [self] found in
-                problem.withLock { $0 = found }
+            KeeperDriver(context, currentSettings, in: scope) { [self] problem, time in
+                rounds.withLock { $0 = (problem, time) }
             }
             .tick()
         }
@@ -63,31 +74,35 @@ package final class ArchiveKeeper: Sendable {
         scope.execute { [self] in
             let commands = parts.value.commands ?? ArchiveCommands(context, in: scope)
             parts.value.commands = commands
-            switch command {
-            case .describe, .listCatalogs: answer(description)
-            case .resume: commands.resume(answer)
-            case .planRestore: commands.planRestore(of: request.folder, answer)
-            case .restore: commands.restore(request, answer)
-            }
+            commands.perform(command, request, answer)
         }
+    }
+
+    package var condition: KeeperCondition {
+        let (folder, now) = (context.cluster.image.archiveFolder, context.world.clock.monotonic())
+        let (problem, time) = rounds.withLock { $0 }
+        return KeeperCondition(
+            isHalted: folder?.state == .halted && folder?.isDrill == false,
+            isRestoring: folder?.state == .restoring, problem: problem,
+            catalogLagMilliseconds: time.map { max(now.milliseconds(since: $0), 0) } ?? 0)
     }
 
     package var troubles: [BrokerTrouble] {
         guard let folder = context.cluster.image.archiveFolder else { return [] }
+        let condition = condition
         var found: [BrokerTrouble] = []
-        if folder.state == .halted { found.append(BrokerTrouble(.archiveHalted, folder.name)) }
-        if folder.state == .restoring {
-            found.append(BrokerTrouble(.restoreUnfinished, folder.name))
-        }
+        if condition.isHalted { found.append(BrokerTrouble(.archiveHalted, folder.name)) }
+        if condition.isRestoring { found.append(BrokerTrouble(.restoreUnfinished, folder.name)) }
         let backlog = context.cluster.backlog
         let waited = backlog.partitions.map { milliseconds(since: $0.since) }.max() ?? 0
-        if let reason = backlog.problem ?? problem.withLock({ $0 }) {
+        if let reason = backlog.problem ?? condition.problem {
             found.append(BrokerTrouble(.archiveFails, reason, waited / 1000))
         }
         let settings = currentSettings()
         let interval = settings.intervalMilliseconds
-        if waited > interval
-            + min(max(interval, 2 * settings.appendIntervalMilliseconds), Self.longestGrace)
+        if !folder.isDrill,
+            waited > interval
+                + min(max(interval, 2 * settings.appendIntervalMilliseconds), Self.longestGrace)
         {
             let bytes = backlog.partitions.reduce(0) { $0 + $1.bytes }
             found.append(BrokerTrouble(.archiveLags, "\(bytes)", waited / 1000))
@@ -99,7 +114,7 @@ package final class ArchiveKeeper: Sendable {
         let (image, backlog) = (context.cluster.image, context.cluster.backlog)
         let waiting = Dictionary(backlog.partitions.map { ($0.id, $0) }) { first, _ in first }
         var response = context.response
-        response.warnings = [backlog.problem, problem.withLock { $0 }].compactMap { $0 }
+        response.warnings = [backlog.problem, condition.problem].compactMap { $0 }
         for topic in image.topicsByName where topic.archive != nil {
             var result = ManageArchiveResponse.Topic()
             result.name = topic.name

@@ -5,8 +5,15 @@ internal import ApusPrimitives
 
 /// The catalogs of one folder. Completions come on any thread, and coding runs in the background.
 struct CatalogStore: Sendable {
+    /// The newest readable catalog, if there is one, and why the newer ones are not.
+    typealias Newest = (found: (ListedCatalog, RestorePlan)?, skipped: [ArchiveError])
+
     /// A larger catalog would not fit into memory beside its image.
     private static let byteLimit = 1 << 30
+    /// The most catalogs that are tried in the search for a readable one.
+    static let searchLimit = 10
+    /// The bytes may have been damaged on their way, so one bad read proves nothing.
+    static let readAttempts = 5
 
     let keys: ArchiveKeys
     let store: any ObjectStore
@@ -59,6 +66,31 @@ struct CatalogStore: Sendable {
                             .mapError { .damaged(key: keys.catalog(name), reason: "\($0)") }
                     }
                 }, done)
+        }
+    }
+
+    /// Reads the last of the candidates that is neither missing nor damaged.
+    func readNewest(
+        of candidates: [ListedCatalog],
+        _ done: @escaping ArchiveCompletion<Newest>
+    ) {
+        readNewest(of: Array(candidates.suffix(Self.searchLimit)), skipped: [], attempt: 1, done)
+    }
+
+    private func readNewest(
+        of candidates: [ListedCatalog], skipped: [ArchiveError], attempt: Int,
+        _ done: @escaping ArchiveCompletion<Newest>
+    ) {
+        guard let newest = candidates.last else { return done(.success((nil, skipped))) }
+        read(newest.name, as: RestorePlan.init) { result in
+            switch result {
+            case .success(let plan): done(.success(((newest, plan), skipped)))
+            case .failure(let error) where !error.isLoss: done(.failure(error))
+            case .failure(let error) where !error.isMissingObject && attempt < Self.readAttempts:
+                readNewest(of: candidates, skipped: skipped, attempt: attempt + 1, done)
+            case .failure(let error):
+                readNewest(of: candidates.dropLast(), skipped: skipped + [error], attempt: 1, done)
+            }
         }
     }
 

@@ -24,19 +24,21 @@ final class KeeperDriver {
     private let currentSettings: () -> ArchiveConfiguration
     private let scope: Scope
     private let tickMilliseconds: Int64
-    /// Gets the machine's problem after each step.
-    private let report: (String?) -> Void
+    /// Gets the machine's problem and the time of its catalog after each step.
+    private let report: (String?, MonotonicTime?) -> Void
     private var machine: KeeperMachine
     /// Ends when the machine cancels its effects.
     private var term: Scope
     /// The catalog that was read or written last.
     private var known: (name: CatalogName, catalog: Catalog)?
     private var draft: Catalog?
+    /// nil until the term's first draft.
+    private var coverage: OffsetCoverage?
 
     init(
         _ context: KeeperContext, _ currentSettings: @escaping () -> ArchiveConfiguration,
         in scope: Scope,
-        report: @escaping (String?) -> Void
+        report: @escaping (String?, MonotonicTime?) -> Void
     ) {
         self.context = context
         self.currentSettings = currentSettings
@@ -65,12 +67,12 @@ final class KeeperDriver {
         for effect in machine.step(event, folder, at: scope.loop.now) {
             if case .cancel = effect {
                 exchange(&term, with: scope.makeChild()).end()
-                (known, draft) = (nil, nil)
+                (known, draft, coverage) = (nil, nil, nil)
             } else if let folder {
                 perform(effect, folder)
             }
         }
-        report(machine.problem)
+        report(machine.problem, machine.catalogTime)
     }
 
     private func perform(_ effect: KeeperEffect, _ folder: ArchiveFolder) {
@@ -96,7 +98,7 @@ final class KeeperDriver {
             }
             catalogs.write(catalog, as: name, written)
         case .sweep(let base, let older):
-            let sweep = Sweep(catalogs, context.reader, cluster, term) { [self] error in
+            let sweep = Sweep(of: folder, context, term) { [self] error in
                 step(
                     .swept(problem: error.map { "garbage in the bucket cannot be deleted: \($0)" }))
             }
@@ -120,8 +122,10 @@ final class KeeperDriver {
         if refusal == nil, request.change == FolderChange.halt.rawValue {
             context.world.log(
                 .error,
-                "another cluster has written \(request.note) to this cluster's folder \(request.name). "
-                    + "Uploads, eviction and sweeps are halted until apus archive resume")
+                "uploads, eviction and sweeps are halted, because folder \(request.name) has "
+                    + "\(request.note), which this cluster did not write. Stop the other cluster if "
+                    + "there is one, and run apus archive resume, which first checks that nothing is lost"
+            )
         }
         step(refusal == nil ? .done : .failed(nil))
     }
@@ -142,17 +146,40 @@ final class KeeperDriver {
     }
 
     private func makeDraft(_ catalogs: CatalogStore, isLastKnown: Bool) {
-        GroupSurvey.run(in: context.cluster, term) { [self] survey in
-            let (image, last) = (context.cluster.image, known?.catalog)
-            let drafted = next { [self] (result: (catalog: Catalog, isChanged: Bool)) in
-                draft = result.catalog
-                step(.drafted(isChanged: result.isChanged || !isLastKnown))
+        let (cluster, last, earlier) = (context.cluster, known?.catalog, coverage)
+        GroupSurvey.run(in: cluster, term) { [self] survey in
+            let noted = next { [self] (coverage: OffsetCoverage) in
+                LogSurvey.run(coverage.openPartitions, in: cluster, term) { [self] logs in
+                    finishDraft(coverage, logs, catalogs, isLastKnown: isLastKnown)
+                }
             }
             catalogs.inBackground(
                 {
-                    let catalog = Catalog(of: image, groups: survey.groups(fallingBackOn: last))
-                    return .success((catalog, catalog.encoded != last?.encoded))
-                }, drafted)
+                    var coverage = earlier ?? OffsetCoverage(after: last)
+                    coverage.add(survey.groups(fallingBackOn: last), in: cluster.image)
+                    return .success(coverage)
+                }, noted)
         }
+    }
+
+    private func finishDraft(
+        _ earlier: OffsetCoverage, _ logs: [PartitionKey: DescribedLog], _ catalogs: CatalogStore,
+        isLastKnown: Bool
+    ) {
+        let (image, settings) = (context.cluster.image, context.cluster.settings)
+        let last = known?.catalog
+        let drafted = next { [self] (result: (Catalog, OffsetCoverage, isChanged: Bool)) in
+            (draft, coverage) = (result.0, result.1)
+            step(.drafted(isChanged: result.isChanged || !isLastKnown))
+        }
+        catalogs.inBackground(
+            {
+                var coverage = earlier
+                coverage.advance(logs, in: image)
+                let catalog = Catalog(of: image, groups: coverage.groups) {
+                    .init(TopicConfiguration(overrides: image.overrides(of: $0), broker: settings))
+                }
+                return .success((catalog, coverage, catalog.encoded != last?.encoded))
+            }, drafted)
     }
 }

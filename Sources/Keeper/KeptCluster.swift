@@ -1,5 +1,6 @@
 package import ApusMetadata
 package import ApusPrimitives
+package import ApusSettings
 package import ApusWireProtocol
 
 /// What the keeper needs of its broker.
@@ -8,6 +9,7 @@ package import ApusWireProtocol
 package protocol KeptCluster: Sendable {
     var node: BrokerID { get }
     var image: MetadataImage { get }
+    var settings: BrokerConfiguration { get }
     /// The time of day that most brokers agree on; nil until it is known.
     var now: Timestamp? { get }
     var backlog: Backlog { get }

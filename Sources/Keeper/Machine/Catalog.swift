@@ -1,12 +1,14 @@
 package import ApusMetadata
 package import ApusPrimitives
-internal import ApusSettings
+package import ApusSettings
 internal import ApusWireProtocol
 
 /// What a restore needs to know of a cluster at one moment.
 ///
 /// It has no nodes, no passwords, no sensitive settings and none of the coordinators' topics. It does not
 /// have the state of the folder either, so writing a catalog does not change the next one.
+///
+/// Earlier releases read it too, so it grows only by tagged fields of its records.
 package struct Catalog: Sendable, Equatable {
     package struct GroupOffset: Sendable, Equatable {
         package var topic: TopicID
@@ -34,6 +36,12 @@ package struct Catalog: Sendable, Equatable {
         }
     }
 
+    /// How much of a topic is kept. Each is -1 for no limit, and nil if an earlier release wrote the catalog.
+    package struct Retention: Sendable, Equatable {
+        package var milliseconds: Int64?
+        package var bytes: Int64?
+    }
+
     /// The encoded metadata records that belong to no topic.
     package var cluster: [Bytes] = []
     /// The encoded records of each topic, beginning with its `TopicRecord`.
@@ -46,7 +54,10 @@ package struct Catalog: Sendable, Equatable {
     /// The names of the settings that were left out: the sensitive ones, and those of single brokers.
     package var omittedSettings: [String] = []
 
-    package init(of image: MetadataImage, groups: [Group]) {
+    /// - Parameters:
+    ///   - groups: offsets that the image's heads cover (`OffsetCoverage`).
+    ///   - retention: of a tiered topic.
+    package init(of image: MetadataImage, groups: [Group], retention: (TopicImage) -> Retention) {
         self.groups = groups.sorted { $0.id.exact < $1.id.exact }
         nextProducerID = image.nextProducerID
         userCount = Int32(clamping: image.scramCredentials.map(\.name).exactSet.count)
@@ -70,7 +81,16 @@ package struct Catalog: Sendable, Equatable {
             ]
             records += settings[topic.name] ?? []
             records += topic.partitions.map { $0.unplaced(in: topic.id) }
-            topics.append((records + topic.archiveRecords).map { $0.encoded() })
+            records += topic.archiveRecords.map { record in
+                guard case .topicArchive(var archive) = record else { return record }
+                let kept = retention(topic)
+                (archive.retentionMs, archive.retentionBytes) = (
+                    kept.milliseconds ?? -2, kept.bytes ?? -2
+                )
+                archive.coversGroups = true
+                return .topicArchive(archive)
+            }
+            topics.append(records.map { $0.encoded() })
         }
     }
 
@@ -85,6 +105,43 @@ package struct Catalog: Sendable, Equatable {
             throw SnapshotError("\(error)")
         }
         return image
+    }
+
+    /// The retention of each tiered topic.
+    package var retention: [TopicID: Retention] {
+        func known(_ value: Int64) -> Int64? { value < -1 ? nil : value }
+        let pairs = archives.map {
+            (
+                $0.topicId,
+                Retention(milliseconds: known($0.retentionMs), bytes: known($0.retentionBytes))
+            )
+        }
+        return Dictionary(pairs) { first, _ in first }
+    }
+
+    /// Whether the archives have all that was produced to them before the groups' offsets were read.
+    package var coversGroups: Bool { archives.allSatisfy(\.coversGroups) }
+
+    private var archives: [TopicArchiveRecord] {
+        topics.joined().compactMap { value in
+            guard case .topicArchive(let record)? = try? MetadataLogCodec.decode(value, at: .zero)
+            else { return nil }
+            return record
+        }
+    }
+}
+
+extension Catalog.Retention {
+    package init(_ topic: TopicConfiguration) {
+        milliseconds = topic.deletes ? max(topic.retentionMilliseconds, -1) : -1
+        bytes = topic.deletes ? max(topic.retentionBytes, -1) : -1
+    }
+}
+
+extension MetadataImage {
+    /// The settings that the topic has itself.
+    func overrides(of topic: TopicImage) -> [String: String] {
+        configuration(of: ConfigResource(.topic, topic.name)).dictionary
     }
 }
 

@@ -93,6 +93,8 @@ package struct KeeperMachine: Sendable {
     private var backoff: Backoff
     private var roundProblem: String?
     private var sweepProblem: String?
+    /// When a round last ended with an up-to-date catalog, or else when the rounds began. nil without rounds.
+    package private(set) var catalogTime: MonotonicTime?
 
     package init(_ timing: Timing, random: any RandomSource) {
         self.timing = timing
@@ -116,6 +118,7 @@ package struct KeeperMachine: Sendable {
         else {
             (phase, nextSweep) = (.resting(until: now), now)
             (roundProblem, sweepProblem) = (nil, nil)
+            catalogTime = current?.state == .founding || current?.state == .active ? now : nil
             return [.cancel] + step(.tick, current, at: now)
         }
         guard let folder, folder.state == .founding || folder.state == .active else { return [] }
@@ -159,7 +162,8 @@ package struct KeeperMachine: Sendable {
             request.name = "\(folder.name)-\(folder.identity)"
             let warning =
                 "the bucket has the archive of an earlier cluster in folder \(folder.name), so this "
-                + "cluster begins folder \(request.name). apus archive restore brings the earlier one back"
+                + "cluster begins folder \(request.name). On brokers without topics, apus archive "
+                + "restore --folder \(folder.name) brings the earlier one back"
             return [.log(.warn, warning)] + alter(request)
         case (_, folder.identity):
             phase = .listing
@@ -176,9 +180,7 @@ package struct KeeperMachine: Sendable {
         at now: MonotonicTime
     ) -> [KeeperEffect] {
         let names = catalogs.map(\.name)
-        if let foreign = names.last(where: {
-            $0.number >= folder.catalogNumber && $0 != folder.catalog
-        }) {
+        if let foreign = names.last(where: folder.isForeign) {
             var request = folder.request(.halt)
             request.note = foreign.note
             return alter(request)
@@ -211,6 +213,7 @@ package struct KeeperMachine: Sendable {
 
     private mutating func finishRound(at now: MonotonicTime) -> [KeeperEffect] {
         backoff.reset()
+        catalogTime = now
         (phase, roundProblem) = (.resting(until: now.adding(milliseconds: timing.catalog)), nil)
         return []
     }
@@ -230,6 +233,12 @@ package struct KeeperMachine: Sendable {
 extension ArchiveFolder {
     /// The newest catalog that is committed. It may not have been uploaded.
     var catalog: CatalogName { CatalogName(number: catalogNumber, token: catalogToken) }
+
+    /// Whether this cluster has not written the catalog, and has not taken the folder over since.
+    func isForeign(_ name: CatalogName) -> Bool { name.number >= catalogNumber && name != catalog }
+
+    /// The number of the catalog that `note` names.
+    var notedCatalog: Int64? { note.split(separator: " ").last.flatMap { Int64($0) } }
 
     /// A request from this state.
     package func request(_ change: FolderChange, catalog: CatalogName? = nil)

@@ -7,10 +7,9 @@ package import ApusWireProtocol
 package struct RestorePlan: Sendable {
     /// Metadata records or offsets in one request. With the longest metadata, the offsets take 400 KB.
     private static let (recordLimit, offsetLimit) = (1000, 100)
-    private static let namesShown = 10
 
     package let catalog: Catalog
-    private let image: MetadataImage
+    let image: MetadataImage
 
     package init(_ catalog: Catalog) throws(SnapshotError) {
         self.catalog = catalog
@@ -37,10 +36,10 @@ package struct RestorePlan: Sendable {
         }
     }
 
-    /// The groups' offsets, none of them beyond the end of its partition.
+    /// The groups' offsets, all within their partitions. From any other offset a consumer may skip to the end.
     package var commits: [KeeperTaskRequest] {
         catalog.groups.flatMap { group in
-            group.offsets.compactMap(lowered).split(every: Self.offsetLimit)
+            group.offsets.compactMap(clamped).split(every: Self.offsetLimit)
                 .messages { (request: inout KeeperTaskRequest, offsets) in
                     request.task = KeeperTask.restoreOffsets.rawValue
                     (request.group, request.offsets) = (group.id, offsets)
@@ -48,12 +47,13 @@ package struct RestorePlan: Sendable {
         }
     }
 
-    private func lowered(_ kept: Catalog.GroupOffset) -> KeeperTaskRequest.RestoredOffset? {
+    private func clamped(_ kept: Catalog.GroupOffset) -> KeeperTaskRequest.RestoredOffset? {
         guard let topic = image.topic(kept.topic), topic.has(kept.partition) else { return nil }
-        let end = topic.archive?.head(of: kept.partition)?.nextOffset ?? .zero
+        let head = topic.archive?.head(of: kept.partition)
+        let inside = min(max(kept.offset, head?.start ?? .zero), head?.nextOffset ?? .zero)
         var offset = KeeperTaskRequest.RestoredOffset()
         (offset.topicId, offset.partition) = (kept.topic, kept.partition.rawValue)
-        (offset.offset, offset.metadata) = (min(kept.offset, end).rawValue, kept.metadata)
+        (offset.offset, offset.metadata) = (inside.rawValue, kept.metadata)
         return offset
     }
 
@@ -75,14 +75,23 @@ package struct RestorePlan: Sendable {
         ]
         func add(_ what: String, _ names: [String]) {
             if names.isEmpty { return }
-            let rest = names.count - Self.namesShown
-            let list = names.prefix(Self.namesShown).joined(separator: ", ")
-            losses.append("\(what): \(list)\(rest > 0 ? " and \(rest) more" : "")")
+            losses.append("\(what): \(names.shortList)")
         }
         let topics = Array(image.topicsByName)
         add(
             "compacted and untiered topics return empty, and need apus restore from a backup",
             topics.filter { $0.archive == nil }.map(\.name))
+        if !catalog.groups.isEmpty {
+            add(
+                "groups are not rewound for what they wrote to topics that were not being archived; "
+                    + "to have it written again, use apus group reset-offsets. These topics are",
+                topics.filter { !image.isBeingArchived($0) }.map(\.name))
+        }
+        if !image.droppedArchives.isEmpty {
+            losses.append(
+                "topics that were deleted before this catalog stay deleted; an older catalog may have "
+                    + "them (--list, --catalog)")
+        }
         if catalog.userCount > 0 {
             losses.append(
                 "passwords are not in the bucket; users to set again with apus user set: \(catalog.userCount)"
@@ -114,8 +123,15 @@ extension ManageArchiveResponse.Partition {
     }
 }
 
+extension [String] {
+    /// The first ten, and how many more there are.
+    var shortList: String {
+        prefix(10).joined(separator: ", ") + (count > 10 ? " and \(count - 10) more" : "")
+    }
+}
+
 extension Array {
-    fileprivate func split(every limit: Int) -> [[Element]] {
+    func split(every limit: Int) -> [[Element]] {
         stride(from: 0, to: count, by: limit).map { Array(self[$0..<Swift.min($0 + limit, count)]) }
     }
 }

@@ -20,6 +20,7 @@ struct BrokerKeeper: ArchiveAdministration {
 
         var node: BrokerID { view.now.settings.nodeID }
         var image: MetadataImage { view.now.image }
+        var settings: BrokerConfiguration { view.now.settings }
         var now: Timestamp? { clock.now() }
 
         var backlog: Backlog {
