@@ -3,8 +3,8 @@ package import ApusWireProtocol
 
 /// The archive of an Apus cluster with `remote.storage.url`.
 extension Admin {
-    /// How long a broker waits for a restore before it says how far that is, in milliseconds.
-    private static let restoreWait: Int32 = 2000
+    /// How long a broker waits for a command before it says how far that is, in milliseconds.
+    private static let commandWait: Int32 = 2000
 
     /// What each broker knows of the archive, and of the partitions that it leads.
     package func archiveReports() async throws -> (
@@ -21,17 +21,17 @@ extension Admin {
         }
     }
 
-    /// A restore that is still running has the error REQUEST_TIMED_OUT, and its progress as the message.
+    /// A command that is still running has the error REQUEST_TIMED_OUT, and its progress as the message.
     package func manageArchive(
-        _ command: ArchiveCommand, folder: String? = nil, at broker: BrokerID
+        _ command: ArchiveCommand, _ options: ManageArchiveRequest, at broker: BrokerID
     ) async throws -> ManageArchiveResponse {
-        var request = ManageArchiveRequest()
-        (request.command, request.folder) = (command.rawValue, folder)
-        request.timeoutMs = min(Self.restoreWait, cluster.requestTimeout(by: deadline) / 2)
+        var request = options
+        (request.command, request.isPolling) = (command.rawValue, true)
+        request.timeoutMs = min(Self.commandWait, cluster.requestTimeout(by: deadline) / 2)
         do {
             return try await ask(request, at: broker) { response in
                 let isRunning = response.errorCode == ErrorCode.requestTimedOut.rawValue
-                return isRunning && command == .restore ? response : try Self.checked(response)
+                return isRunning ? response : try Self.checked(response)
             }
         } catch let error as ClientError where error.isUnsupported {
             throw Self.noArchive(on: broker)

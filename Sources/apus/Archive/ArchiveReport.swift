@@ -62,7 +62,7 @@ struct ArchiveReport {
             table.add(Array(cells.prefix(heads.count)))
         }
         table.write(to: output)
-        if isPlan { output.write(line: "what does not come back:") }
+        if isPlan { output.write(line: "what changes or does not come back:") }
         for warning in response.warnings {
             output.write(line: isPlan ? "- \(warning)" : warning, isPlan ? nil : .red)
         }
@@ -90,6 +90,16 @@ struct ArchiveReport {
                 entry.add("behindMs", one.waitingMilliseconds)
             }
             entry.end(line: false)
+        }
+        if isPlan {
+            object.add("lost", each: response.lostRanges) { range in
+                var entry = JSONObject(output)
+                entry.add("topic", range.topic)
+                entry.add("partition", Int64(range.partition))
+                entry.add("start", range.startOffset)
+                entry.add("end", range.endOffset)
+                entry.end(line: false)
+            }
         }
         object.add(isPlan ? "losses" : "problems", each: response.warnings) { output.writeJSON($0) }
         object.end()

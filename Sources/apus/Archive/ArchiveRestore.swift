@@ -5,66 +5,108 @@ internal import ApusWireProtocol
 /// `apus archive restore`: shows what would come back, and with `--execute` has a broker restore it.
 struct ArchiveRestore: ClusterCommand {
     static let help = """
-        usage: apus archive restore [--folder NAME] [--execute]
+        usage: apus archive restore [--folder NAME] [--catalog NUMBER] [--drill]
+                                    [--keep-expired] [--keep-offsets] [--execute]
+               apus archive restore --list [--folder NAME]
 
         Brings a lost cluster back from its bucket: topics with their ids, offsets and
-        settings, ACLs, quotas and the groups' offsets. It first lists what is lost.
-        Start all brokers of a new cluster with the same remote.storage.url, and keep
-        clients away until it has finished. If it fails, run it again.
+        settings, ACLs, quotas and the groups' offsets. It first checks the bucket, and
+        lists what is lost. Start all brokers of a new cluster with the same
+        remote.storage.url, and keep clients away until it has finished. If it fails,
+        run it again.
 
           --folder NAME           which cluster, if the bucket has several
+          --list                  lists the folder's catalogs
+          --catalog NUMBER        which catalog; the default is the newest
+          --drill                 never writes to the bucket, so that the folder's
+                                  cluster goes on archiving
+          --keep-expired          sets retention.ms=-1 on the topics whose retention
+                                  would delete restored records at once
+          --keep-offsets          does not rewind groups whose output may be lost
           --execute               restores; the default is a dry run
 
           $ apus archive restore --execute
 
         """
 
-    static let options = [Option("--folder", "NAME"), Option("--execute")]
+    static let options = [
+        Option("--folder", "NAME"), Option("--list"), Option("--catalog", "NUMBER"),
+        Option("--drill"), Option("--keep-expired"), Option("--keep-offsets"), Option("--execute"),
+    ]
 
-    private let folder: String?
+    private var request = ManageArchiveRequest()
+    private let lists: Bool
     private let executes: Bool
 
     init(_ options: Options) throws(UsageError) {
         try options.expectNoOperands()
-        (folder, executes) = (options.text("--folder"), options.has("--execute"))
+        (lists, executes) = (options.has("--list"), options.has("--execute"))
+        if lists, executes { throw UsageError(reason: "--list and --execute exclude each other") }
+        request.folder = options.text("--folder")
+        request.catalogNumber = try options.number("--catalog", in: 1...Int64.max) ?? -1
+        request.isDrill = options.has("--drill")
+        request.keepsExpired = options.has("--keep-expired")
+        request.keepsOffsets = options.has("--keep-offsets")
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         let broker = try await session.archiveBroker()
-        let plan = try await session.admin.manageArchive(.planRestore, folder: folder, at: broker)
+        if lists {
+            list(try await session.manageArchive(.listCatalogs, request, at: broker), session)
+            return .success
+        }
+        let plan = try await session.manageArchive(.planRestore, request, at: broker)
         if plan.state == "restoring" {
+            // An earlier release ignores both options, and would take the folder over with its newest catalog.
+            guard plan.isDrill || !request.isDrill,
+                request.catalogNumber < 0 || request.catalogNumber == plan.catalogNumber
+            else {
+                throw ClientError.invalid("broker \(broker) is too old for --drill and --catalog")
+            }
             ArchiveReport(plan, isPlan: true).write(session)
             guard executes else {
                 session.writeDryRun("restores")
                 return .success
             }
             session.output.flush()
-            try await restore(plan.folder, at: broker, session)
+            var request = request
+            (request.folder, request.isDrill) = (plan.folder, plan.isDrill)
+            let result = try await session.manageArchive(.restore, request, at: broker)
+            // The broker has checked again.
+            let shown = plan.warnings.exactSet
+            for warning in result.warnings where !shown.contains(warning.exact) {
+                session.note(warning)
+            }
         }
         if session.usesJSON {
             var object = JSONObject(session.output)
             object.add("folder", plan.folder)
             object.add("restored", true)
+            object.add("drill", plan.isDrill)
             object.end()
         } else {
             let verb = plan.state == "restoring" ? "is" : "is already"
-            session.output.write(line: "the cluster \(verb) restored from folder \(plan.folder)")
+            let kind = plan.isDrill ? ", as a drill" : ""
+            session.output.write(
+                line: "the cluster \(verb) restored from folder \(plan.folder)\(kind)")
         }
         return .success
     }
 
-    /// The broker gives up when a step makes no progress, so `--timeout` applies to each request.
-    private func restore(_ folder: String, at broker: BrokerID, _ session: ClusterSession)
-        async throws
-    {
-        var progress: String?
-        while true {
-            session.restartTimeout()
-            let response = try await session.admin.manageArchive(
-                .restore, folder: folder, at: broker)
-            if response.errorCode == 0 { return }
-            if let sentence = response.errorMessage, sentence != progress { session.note(sentence) }
-            progress = response.errorMessage
+    private func list(_ response: ManageArchiveResponse, _ session: ClusterSession) {
+        var table = Table(["CATALOG", "WRITTEN"], rightAligned: [0])
+        for catalog in response.catalogs {
+            let written = UTCTime.text(Timestamp(catalog.timeMs))
+            guard session.usesJSON else {
+                table.add(["\(catalog.number)", written])
+                continue
+            }
+            var object = JSONObject(session.output)
+            object.add("folder", response.folder)
+            object.add("catalog", catalog.number)
+            object.add("written", written)
+            object.end()
         }
+        if !session.usesJSON { table.write(to: session.output) }
     }
 }

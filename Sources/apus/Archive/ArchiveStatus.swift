@@ -51,43 +51,10 @@ struct ArchiveStatus: ClusterCommand {
     /// By state, which is ASCII.
     private static let advice = [
         "halted":
-            "another cluster writes to this folder; stop one of the two, and run apus archive "
-            + "resume on the other",
+            "the folder has a catalog that this cluster did not write; stop the other cluster if "
+            + "there is one, and run apus archive resume, which first checks that nothing is lost",
         "restoring": "the restore has not finished; apus archive restore --execute completes it",
     ]
-}
-
-/// `apus archive resume`.
-struct ArchiveResume: ClusterCommand {
-    static let help = """
-        usage: apus archive resume
-
-        A cluster halts its uploads, eviction and sweeps when it finds that another one
-        writes to its folder, such as a copy or a restored cluster. Stop the other
-        cluster within remote.storage.delete.delay.ms, and then resume this one.
-
-          $ apus archive resume
-
-        """
-
-    static let options: [Option] = []
-
-    init(_ options: Options) throws(UsageError) { try options.expectNoOperands() }
-
-    func run(_ session: ClusterSession) async throws -> ExitCode {
-        let response = try await session.admin.manageArchive(.resume, at: session.archiveBroker())
-        let isResumed = response.state == "halted"
-        if session.usesJSON {
-            var object = JSONObject(session.output)
-            object.add("folder", response.folder)
-            object.add("resumed", isResumed)
-            object.end()
-        } else {
-            let outcome = isResumed ? "has resumed" : "is not halted; it is \(response.state)"
-            session.output.write(line: "the archive \(outcome)")
-        }
-        return .success
-    }
 }
 
 extension ClusterSession {
@@ -98,5 +65,20 @@ extension ClusterSession {
                 .min()
         else { throw ClientError.invalid("the cluster has no broker; start one") }
         return broker
+    }
+
+    /// Waits for the command, and shows its progress. The broker gives up when a step makes no progress, so
+    /// `--timeout` applies to each request.
+    func manageArchive(
+        _ command: ArchiveCommand, _ options: ManageArchiveRequest, at broker: BrokerID
+    ) async throws -> ManageArchiveResponse {
+        var progress: String?
+        while true {
+            restartTimeout()
+            let response = try await admin.manageArchive(command, options, at: broker)
+            if response.errorCode == 0 { return response }
+            if let sentence = response.errorMessage, sentence != progress { note(sentence) }
+            progress = response.errorMessage
+        }
     }
 }
