@@ -63,7 +63,6 @@ final class ArchiveCommands {
 
     private func finish(_ command: ArchiveCommand, _ run: Run, with response: ManageArchiveResponse)
     {
-        run.progress = { "" }
         let answers = exchange(&run.waiting, with: [:]).sorted { $0.key < $1.key }
         for (_, answer) in answers { answer(response) }
         guard answers.isEmpty else {
@@ -116,7 +115,7 @@ final class ArchiveCommands {
         let fail: (Refusal) -> Void = { done(.init($0)) }
         RestoreSearch(request, context, scope, fail: fail).run { [self] source in
             let check = RestoreCheck(source, request, context, scope, fail: fail)
-            run.progress = { check.progress }
+            run.progress = { [weak check] in check?.progress ?? "" }
             check.run { next(check) }
         }
     }
@@ -136,7 +135,7 @@ final class ArchiveCommands {
             (response.warnings, response.lostRanges) = (plan.warnings, plan.lostRanges)
             done(response)
         }
-        run.progress = { restore.progress }
+        run.progress = { [weak restore] in restore?.progress ?? "" }
         restore.run()
     }
 

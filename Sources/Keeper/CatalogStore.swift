@@ -29,9 +29,8 @@ struct CatalogStore: Sendable {
     func list(_ done: @escaping ArchiveCompletion<[ListedCatalog]>) {
         store.reduce(prefix: keys.catalogs, into: [String: ListedCatalog]()) {
             [keys] found, entry in
-            // The bound keeps later numbers from overflowing.
             guard let name = keys.catalogName(ofKey: entry.key),
-                (1..<Int64.max / 2).contains(name.number)
+                ListedCatalog.numbers.contains(name.number)
             else { return }
             found[entry.key] = ListedCatalog(name, written: Timestamp(entry.modified))
         } then: { result in

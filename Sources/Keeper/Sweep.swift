@@ -39,7 +39,7 @@ final class Sweep {
         of folder: ArchiveFolder, _ context: KeeperContext, _ scope: Scope,
         done: @escaping (ArchiveError?) -> Void
     ) {
-        precondition(folder.state == .active && !folder.isDrill, "only the folder's owner sweeps")
+        precondition(folder.state == .active, "only the folder's owner sweeps")
         (self.folder, self.scope, self.done) = (folder, scope, done)
         (catalogs, reader, cluster) = (
             context.catalogs(of: folder.name), context.reader, context.cluster

@@ -7,6 +7,8 @@ package import ApusWireProtocol
 package struct ListedCatalog: Sendable, Equatable {
     /// A cluster that takes a folder over skips this many numbers, so that it is ahead of the other one.
     static let takeoverGap: Int64 = 1000
+    /// The bound keeps later numbers from overflowing.
+    static let numbers = 1..<Int64.max / 2
 
     package let name: CatalogName
     /// By the store's clock.
@@ -238,7 +240,10 @@ extension ArchiveFolder {
     func isForeign(_ name: CatalogName) -> Bool { name.number >= catalogNumber && name != catalog }
 
     /// The number of the catalog that `note` names.
-    var notedCatalog: Int64? { note.split(separator: " ").last.flatMap { Int64($0) } }
+    var notedCatalog: Int64? {
+        let number = note.split(separator: " ").last.flatMap { Int64($0) }
+        return number.flatMap { ListedCatalog.numbers.contains($0) ? $0 : nil }
+    }
 
     /// A request from this state.
     package func request(_ change: FolderChange, catalog: CatalogName? = nil)
