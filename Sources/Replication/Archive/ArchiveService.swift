@@ -4,7 +4,7 @@ internal import ApusNetworking
 package import ApusObjectStorage
 package import ApusPrimitives
 internal import ApusSettings
-internal import ApusWireProtocol
+package import ApusWireProtocol
 internal import Synchronization
 
 /// Tiered storage on one broker. It exists only with `remote.storage.url`. Callable from any thread;
@@ -29,11 +29,39 @@ package final class ArchiveService: Sendable {
         package var partitions: [(id: TopicPartition, bytes: Int64, since: Timestamp?)] = []
     }
 
+    /// What a replica on this broker has found to be missing or damaged in its archive.
+    package struct Loss: Sendable {
+        package let partition: TopicPartition
+        package let objectCount: Int
+        /// About the first of those objects.
+        package let sentence: String
+    }
+
+    /// What the broker's keeper says of the folder and its catalogs.
+    package struct Catalogs: Sendable {
+        /// None is written, because the archive is halted or its restore has not finished.
+        package let isHalted: Bool
+        package let isFailing: Bool
+        /// Since the newest one was last known to be up to date.
+        package let lagMilliseconds: Int64
+
+        package init(isHalted: Bool, isFailing: Bool, lagMilliseconds: Int64) {
+            (self.isHalted, self.isFailing) = (isHalted, isFailing)
+            self.lagMilliseconds = lagMilliseconds
+        }
+    }
+
     /// What other threads may know.
     final class Shown: Sendable {
         let backlog = Guarded(Backlog())
         let evictedBytes = Guarded(0)
+        let losses = Guarded([Loss]())
+        /// Set while the bucket lacks the folder that this broker's partitions need.
+        let wrongBucket = Guarded<String?>(nil)
+        let catalogs = Guarded<(@Sendable () -> Catalogs)?>(nil)
     }
+
+    private static let troubleLimit = 100
 
     package let bucket: Bucket
     private let shown = Shown()
@@ -60,6 +88,11 @@ package final class ArchiveService: Sendable {
         partitions = LoopBound(
             TieredPartitions(bucket, storage: storage, view: view, send: send, shown: shown),
             on: loop)
+        let suspect: @Sendable (TopicPartition, String?) -> Void = {
+            [partitions, scope = bucket.scope] id, key in
+            scope.execute { partitions.value.suspect(id, key: key) }
+        }
+        bucket.suspicion.withLock { $0 = suspect }
     }
 
     package var store: any ObjectStore { bucket.store }
@@ -69,6 +102,41 @@ package final class ArchiveService: Sendable {
     package func backlog() -> Backlog { shown.backlog.withLock { $0 } }
     package var evictedBytes: Int { shown.evictedBytes.withLock { $0 } }
     package var installCount: Int { bucket.installCount.load(ordering: .relaxed) }
+    package var repairedCount: Int { bucket.repairedCount.load(ordering: .relaxed) }
+    package var losses: [Loss] { shown.losses.withLock { $0 } }
+    package var areReadsFailing: Bool { bucket.readFailure != nil }
+    package var catalogs: Catalogs? { shown.catalogs.withLock { $0 }?() }
+
+    /// Losses and failing reads, for the health check. Each has a sentence as its name.
+    package var troubles: [BrokerTrouble] {
+        var found = losses.prefix(Self.troubleLimit).map { loss in
+            let more = loss.objectCount > 1 ? ", and \(loss.objectCount - 1) more" : ""
+            return BrokerTrouble(
+                .archiveLoss,
+                "the archive of \(loss.partition) cannot be read in full: \(loss.sentence)\(more); "
+                    + "run apus archive verify --topic \(loss.partition.topic)")
+        }
+        if let wrong = shown.wrongBucket.withLock({ $0 }) {
+            found.append(BrokerTrouble(.archiveLoss, wrong))
+        }
+        if let (sentence, milliseconds) = bucket.readFailure {
+            found.append(BrokerTrouble(.archiveReadsFail, sentence, milliseconds / 1000))
+        }
+        return found
+    }
+
+    /// Calls `answer` once, from any thread, unless the broker stops.
+    package func verify(
+        _ request: VerifyArchiveRequest,
+        _ answer: @escaping @Sendable (VerifyArchiveResponse) -> Void
+    ) {
+        bucket.scope.execute { [partitions] in partitions.value.verify(request, answer) }
+    }
+
+    /// The metrics show these from now on.
+    package func use(catalogs: @escaping @Sendable () -> Catalogs) {
+        shown.catalogs.withLock { $0 = catalogs }
+    }
 
     /// Damage that holds up an upload is repaired from now on.
     package func use(_ damage: DamageWatch) { bucket.damage.withLock { $0 = damage } }
@@ -86,6 +154,8 @@ package final class ArchiveService: Sendable {
 
     func stop() {
         bucket.damage.withLock { $0 = nil }
+        bucket.suspicion.withLock { $0 = nil }
+        shown.catalogs.withLock { $0 = nil }
         bucket.scope.execute { [partitions] in partitions.value.stop() }
     }
 }

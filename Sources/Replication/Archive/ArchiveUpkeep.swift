@@ -8,6 +8,8 @@ internal import ApusSettings
 
 /// One pass over tiered partitions on a background thread: retention of those that this broker leads, eviction by
 /// the local retention, and eviction from disks that fill up.
+///
+/// It evicts only records that `EvictionChecks` has just found in the bucket, and asks for the others.
 struct ArchiveUpkeep: Sendable {
     struct Result: Sendable {
         var evictedBytes = 0
@@ -15,6 +17,8 @@ struct ArchiveUpkeep: Sendable {
         var fullDirectories: Set<String> = []
         /// Their logs cannot evict until they have the archive's epochs.
         var lackingEpochs: [Partition] = []
+        /// What would have been evicted if it were known to be in the bucket.
+        var unconfirmed: [EvictionChecks.Request] = []
     }
 
     /// A log's oldest segment that could be evicted.
@@ -33,7 +37,9 @@ struct ArchiveUpkeep: Sendable {
     let due: [Partition]
     /// nil unless retention is due. The time is nil while the clock has not been compared with other brokers'.
     let retention: Timestamp??
+    /// While it is false, only records below an archive's start go.
     let mayEvict: Bool
+    let checks: EvictionChecks.Results
 
     private var world: World { storage.world }
 
@@ -47,7 +53,7 @@ struct ArchiveUpkeep: Sendable {
         for directory in storage.directories where !directory.isOffline && bucket.scope.isOpen {
             if excessBytes(in: directory) <= 0 { continue }
             result.fullDirectories.insert(directory.path)
-            if mayEvict { result.evictedBytes += makeRoom(in: directory) }
+            if mayEvict { makeRoom(in: directory, &result) }
         }
         // Eviction has withdrawn the inventory. Housekeeping reports a failure.
         if result.evictedBytes > 0 {
@@ -74,16 +80,37 @@ struct ArchiveUpkeep: Sendable {
         if standing == .lacksEpochs { result.lackingEpochs.append(partition) }
         guard standing == .meets else { return }
         if let now = retention, topic.deletes { try applyRetention(partition, head, now: now) }
-        guard mayEvict, !topic.isCopyDisabled else { return }
+        guard !topic.isCopyDisabled else { return }
         // Readers get lost records from the archive once the log starts after them.
         if let end = log.gaps.last?.upperBound, end <= head.end {
-            result.evictedBytes += try log.evict(
-                under: head, keepingBytes: 0, milliseconds: -1, below: end, now: world.clock.wall())
+            try evict(partition, head, keeping: (0, -1), below: end, &result)
             if try log.logStartOffset >= end { log.acceptGaps() }
         }
+        let limits = (topic.localRetentionBytes, topic.localRetentionMilliseconds)
+        try evict(partition, head, keeping: limits, &result)
+    }
+
+    private func safeEnd(_ partition: Partition, _ head: ArchiveHead) -> Offset {
+        checks.safeEnd(of: partition.id, under: head, at: world.clock.monotonic())
+    }
+
+    private func evict(
+        _ partition: Partition, _ head: ArchiveHead,
+        keeping limits: (bytes: Int64, milliseconds: Int64), below bound: Offset = Offset(.max),
+        _ result: inout Result
+    ) throws(LogError) {
+        let (log, now) = (partition.currentLog, world.clock.wall())
+        let wanted = try log.evictionEnd(
+            under: head, keepingBytes: limits.bytes, milliseconds: limits.milliseconds,
+            below: mayEvict ? bound : min(bound, head.start), now: now)
+        guard let wanted else { return }
         result.evictedBytes += try log.evict(
-            under: head, keepingBytes: topic.localRetentionBytes,
-            milliseconds: topic.localRetentionMilliseconds, now: world.clock.wall())
+            under: head, keepingBytes: limits.bytes, milliseconds: limits.milliseconds,
+            below: min(wanted, safeEnd(partition, head)), now: now)
+        let start = try log.logStartOffset
+        if start < wanted, safeEnd(partition, head) < wanted {
+            result.unconfirmed.append(.init(partition: partition, offsets: start..<wanted))
+        }
     }
 
     /// The archive counts with its size, and the log only with what follows it.
@@ -116,6 +143,7 @@ struct ArchiveUpkeep: Sendable {
             switch result {
             case .success(let trim): if let trim { bucket.trim(partition, of: id, in: epoch, trim) }
             case .failure(let error):
+                bucket.suspectArchive(of: partition.id, after: error)
                 guard let expiredBelow else {
                     return bucket.report("retention of \(partition.id) waits: \(error)")
                 }
@@ -131,11 +159,11 @@ struct ArchiveUpkeep: Sendable {
         return total - free - total / 100 * min(settings.diskPercent, 100) - total % 100
     }
 
-    /// Evicts the oldest segments until the disk is below the limit, and returns their bytes.
-    private func makeRoom(in directory: LogDirectory) -> Int {
+    /// Evicts the oldest segments until the disk is below the limit, or the oldest has to be confirmed.
+    private func makeRoom(in directory: LogDirectory, _ result: inout Result) {
         directory.removeDeletedFiles()
-        var (excess, evicted) = (excessBytes(in: directory), 0)
-        if excess <= 0 { return 0 }
+        var excess = excessBytes(in: directory)
+        if excess <= 0 { return }
         let now = view.now
         let partitions = now.image.topics.values.filter { $0.archive != nil }
             .flatMap { now.partitions(of: $0.name).compactMap(\.self) }
@@ -143,19 +171,32 @@ struct ArchiveUpkeep: Sendable {
         // The oldest is last.
         var candidates = partitions.compactMap(candidate).sorted { $0.latest > $1.latest }
         while excess > 0, bucket.scope.isOpen, let oldest = candidates.popLast() {
-            var bytes = 0
+            if safeEnd(oldest.partition, oldest.head) < oldest.end {
+                if checks.isRefused(oldest.partition.id) { continue }
+                let next = [oldest] + candidates.suffix(2 * EvictionChecks.width).reversed()
+                result.unconfirmed += next.compactMap(request)
+                return
+            }
+            let before = result.evictedBytes
             attempt(oldest.partition) { () throws(LogError) in
-                bytes = try oldest.partition.currentLog.evict(
-                    under: oldest.head, keepingBytes: 0, milliseconds: -1, below: oldest.end,
-                    now: world.clock.wall())
+                try evict(
+                    oldest.partition, oldest.head, keeping: (0, -1), below: oldest.end, &result)
             }
             directory.removeDeletedFiles()
-            (excess, evicted) = (excess - bytes, evicted + bytes)
+            excess -= result.evictedBytes - before
             guard let next = candidate(oldest.partition), next.end > oldest.end else { continue }
             let place = candidates.lastIndex { $0.latest >= next.latest }
             candidates.insert(next, at: place.map { $0 + 1 } ?? 0)
         }
-        return evicted
+    }
+
+    /// nil if the segment needs no check.
+    private func request(for one: Candidate) -> EvictionChecks.Request? {
+        guard safeEnd(one.partition, one.head) < one.end,
+            let start = try? one.partition.currentLog.logStartOffset
+        else { return nil }
+        return EvictionChecks.Request(
+            partition: one.partition, offsets: min(start, one.end)..<one.end)
     }
 
     private func candidate(_ partition: Partition) -> Candidate? {

@@ -17,6 +17,15 @@ package final class Bucket: Sendable {
         var loggedAt: MonotonicTime?
     }
 
+    /// Reads that have failed without a long pause between them.
+    private struct FailedReads {
+        let sentence: String
+        let first: MonotonicTime
+        let last: MonotonicTime
+    }
+
+    /// Reads count as failing for this many milliseconds after one has failed.
+    private static let failedReadMilliseconds: Int64 = 15_000
     /// A problem is logged again after this many milliseconds, and another one after a tenth.
     private static let reportMilliseconds: Int64 = 60_000
 
@@ -31,6 +40,11 @@ package final class Bucket: Sendable {
     /// Set while the broker runs.
     let damage = Guarded<DamageWatch?>(nil)
     let installCount = Atomic(0)
+    /// Set while the broker runs. It gets a partition whose archive seems to have lost an object, and the object's
+    /// key if that is damaged.
+    let suspicion = Guarded<(@Sendable (TopicPartition, String?) -> Void)?>(nil)
+    let repairedCount = Atomic(0)
+    private let failedReads = Guarded<FailedReads?>(nil)
     private let folder = Guarded<ArchiveFolder?>(nil)
     private let reports = Guarded(Reports())
 
@@ -95,7 +109,7 @@ package final class Bucket: Sendable {
                 then(
                     .success(
                         ArchiveState(head: head, epochs: found.epochs, producers: found.producers)))
-            case .failure(let error): then(.failure(refusal("install the archive of \(id)", error)))
+            case .failure(let error): then(.failure(refusal("install", archiveOf: id, error)))
             }
         }
     }
@@ -105,11 +119,40 @@ package final class Bucket: Sendable {
         damage.withLock { $0 }?.suspect(partition, at: offset)
     }
 
-    /// Reports a failure, and returns it as clients get it.
-    func refusal(_ action: String, _ error: ArchiveError) -> Refusal {
-        let sentence = "cannot \(action): \(error)"
+    /// Has the partition's archive inspected if the error is a loss.
+    func suspectArchive(of id: TopicPartition, after error: ArchiveError) {
+        guard error.isLoss else { return }
+        let key: String? = if case .damaged(let key, _) = error { key } else { nil }
+        suspicion.withLock { $0 }?(id, key)
+    }
+
+    func noteRepair(ofObjects count: Int) {
+        repairedCount.add(count, ordering: .relaxed)
+        failedReads.withLock { $0 = nil }
+    }
+
+    /// Reports a failed read, and returns it as clients get it.
+    func refusal(_ verb: String, archiveOf id: TopicPartition, _ error: ArchiveError) -> Refusal {
+        let (sentence, now) = (
+            "cannot \(verb) the archive of \(id): \(error)", world.clock.monotonic()
+        )
         report(sentence)
+        suspectArchive(of: id, after: error)
+        let goesOn = readFailure != nil
+        failedReads.withLock { failed in
+            let first = goesOn ? failed?.first ?? now : now
+            failed = FailedReads(sentence: sentence, first: first, last: now)
+        }
         return Refusal(.kafkaStorageError, sentence)
+    }
+
+    /// The last failed read and how long reads had been failing by then, if it was a moment ago.
+    var readFailure: (sentence: String, milliseconds: Int64)? {
+        let now = world.clock.monotonic()
+        guard let failed = failedReads.withLock({ $0 }),
+            now.milliseconds(since: failed.last) < Self.failedReadMilliseconds
+        else { return nil }
+        return (failed.sentence, failed.last.milliseconds(since: failed.first))
     }
 
     /// Logs a problem, without a line for each partition and attempt.

@@ -22,6 +22,8 @@ final class LedArchive {
         let folder: String?
         /// The paths of log directories that are filling up.
         let fullDirectories: Set<String>
+        /// An upload would spoil such a partition's repair.
+        let isRepairing: (TopicPartition) -> Bool
     }
 
     private enum Phase { case unchecked, busy, ready }
@@ -88,7 +90,9 @@ final class LedArchive {
             stopUploader()
             return measure(offsets)
         }
-        guard let running = uploader(in: folder) else { return }
+        guard !conditions.isRepairing(partition.id), let running = uploader(in: folder) else {
+            return
+        }
         // Only what is archived can make room on a disk.
         let isUrgent =
             !conditions.fullDirectories.isEmpty
@@ -142,8 +146,9 @@ final class LedArchive {
         case .failure(let error):
             if case .damagedLog(let place) = error { bucket.suspect(partition, at: place.offset) }
             bucket.report("cannot upload \(partition.id): \(error)")
-            // If the whole folder is gone, eviction has to stop.
-            if error.isLoss, bucketCheck.finding == .right { bucketCheck.run() }
+            bucket.suspectArchive(of: partition.id, after: error)
+            // The whole folder may be gone.
+            if error.isLoss || error.isRefusal, bucketCheck.finding == .right { bucketCheck.run() }
         case .gap(let offsets):
             guard partition.skipArchiveGap(in: generation) else { return }
             bucket.world.log(

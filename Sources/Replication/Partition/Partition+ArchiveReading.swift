@@ -53,7 +53,7 @@ extension Partition {
         var slice: ArchiveSlice
         switch bucket.reads.read(request, in: archive, of: self) {
         case .waiting: return found
-        case .failed(let error): throw bucket.refusal("read the archive of \(id)", error)
+        case .failed(let error): throw bucket.refusal("read", archiveOf: id, error)
         case .loaded(let loaded): slice = loaded
         }
         if isCommitted {
@@ -151,7 +151,7 @@ extension Partition {
             [self] result in
             switch result {
             case .failure(let error):
-                done(.failure(bucket.refusal("search the archive of \(id)", error)))
+                done(.failure(bucket.refusal("search", archiveOf: id, error)))
             case .success(let record):
                 guard let record, time >= 0 || record.timestamp >= local?.timestamp ?? .none
                 else { return done(.success(local)) }

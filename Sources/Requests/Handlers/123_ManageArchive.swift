@@ -8,6 +8,11 @@ package protocol ArchiveAdministration: Sendable {
         _ request: ManageArchiveRequest,
         _ answer: @escaping @Sendable (ManageArchiveResponse) -> Void)
 
+    /// Calls `answer` once, from any thread.
+    func verify(
+        _ request: VerifyArchiveRequest,
+        _ answer: @escaping @Sendable (VerifyArchiveResponse) -> Void)
+
     /// Does not block.
     var troubles: [BrokerTrouble] { get }
 }

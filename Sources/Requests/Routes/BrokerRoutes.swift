@@ -112,6 +112,7 @@ package enum BrokerRoutes {
         guard let archive else { return [] }
         return [
             Route(ManageArchiveHandler(archive: archive)),
+            Route(VerifyArchiveHandler(archive: archive)),
             Route(KeeperTaskHandler(view: view, coordinators: coordinators)),
         ]
     }

@@ -48,6 +48,7 @@ struct BrokerKeeper: ArchiveAdministration {
         }
     }
 
+    private let archives: ArchiveService
     private let keeper: ArchiveKeeper
     private let tasks: KeeperTasks
 
@@ -60,6 +61,7 @@ struct BrokerKeeper: ArchiveAdministration {
         guard let archives = partitions.archives, let settings = view.now.settings.archive else {
             return nil
         }
+        self.archives = archives
         tasks = KeeperTasks(view: view, coordinators: coordinators, network: network)
         let cluster = Cluster(
             view: view, archives: archives, controller: controller, clock: clock, tasks: tasks)
@@ -68,6 +70,13 @@ struct BrokerKeeper: ArchiveAdministration {
             reader: archives.reader,
             loop: network.loops[0], world: world)
         keeper.start()
+        archives.use { [keeper] in
+            let condition = keeper.condition
+            return ArchiveService.Catalogs(
+                isHalted: condition.isHalted || condition.isRestoring,
+                isFailing: condition.problem != nil,
+                lagMilliseconds: condition.catalogLagMilliseconds)
+        }
     }
 
     func stop() {
@@ -79,8 +88,23 @@ struct BrokerKeeper: ArchiveAdministration {
         _ request: ManageArchiveRequest,
         _ answer: @escaping @Sendable (ManageArchiveResponse) -> Void
     ) {
-        keeper.manage(request, answer)
+        guard request.command == ArchiveCommand.describe.rawValue else {
+            return keeper.manage(request, answer)
+        }
+        keeper.manage(request) { [archives] described in
+            var response = described
+            response.warnings += archives.troubles.map(\.name)
+                .filter { !described.warnings.contains($0) }
+            answer(response)
+        }
     }
 
-    var troubles: [BrokerTrouble] { keeper.troubles }
+    func verify(
+        _ request: VerifyArchiveRequest,
+        _ answer: @escaping @Sendable (VerifyArchiveResponse) -> Void
+    ) {
+        archives.verify(request, answer)
+    }
+
+    var troubles: [BrokerTrouble] { keeper.troubles + archives.troubles }
 }
