@@ -10,8 +10,10 @@ extension ClusterFacts {
             found.append(
                 Finding(
                     label: "halted", subject: "Archive",
-                    sentence: "the archive is halted, because another cluster writes to its folder "
-                        + "\(halt.name); stop one of the two, and run apus archive resume on the other"
+                    sentence:
+                        "the archive is halted, because its folder \(halt.name) has a catalog that "
+                        + "this cluster did not write; stop the other cluster if there is one, and run "
+                        + "apus archive resume, which first checks that nothing is lost"
                 ))
         }
         if let restore = all.first(where: { $0.kind == .restoreUnfinished }) {

@@ -150,6 +150,8 @@ enum Apus {
           restore DIRECTORY                restores a backup, or single topics
           prune DIRECTORY                  removes kept copies from a backup
           archive status|restore|resume    the bucket of tiered storage
+          archive verify|skip-lost|recreate
+                                           objects that the bucket has lost
           log dump|verify|stat PATH...     inspects log directories
 
         apus COMMAND --help has options and examples; apus --version prints the version.

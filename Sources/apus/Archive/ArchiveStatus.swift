@@ -9,7 +9,8 @@ enum ArchiveCommands {
             word: "archive",
             commands: [
                 ("status", ArchiveStatus.self), ("restore", ArchiveRestore.self),
-                ("resume", ArchiveResume.self),
+                ("resume", ArchiveResume.self), ("verify", ArchiveVerify.self),
+                ("skip-lost", ArchiveSkipLost.self), ("recreate", ArchiveRecreate.self),
             ])
     }
 }
@@ -21,7 +22,8 @@ struct ArchiveStatus: ClusterCommand {
 
         Shows the cluster's folder in the bucket. For each tiered topic it shows what is
         archived, what waits for upload, and for how long. The exit code is 1 if the
-        archive is halted, a restore is unfinished, or the bucket fails.
+        archive is halted, a restore is unfinished, or the bucket fails or is known
+        to have lost objects.
 
           --watch                 refreshes every two seconds
 
