@@ -168,7 +168,9 @@ def main() -> int:
     brokerd = parser.parse_args().brokerd
     with (
         scratch_folder(keep=False) as folder,
-        Context(brokerd, None, folder, short=True).own_cluster(METRICS) as cluster,
+        Context(brokerd, None, folder, short=True).own_cluster(
+            {**METRICS, "remote.storage.url": f"file://{folder}/bucket"}
+        ) as cluster,
     ):
         admin, prometheus = confluent_admin(cluster.bootstrap), Prometheus()
         replicated = NewTopic(TOPIC, 3, 3, config={"min.insync.replicas": "3"})

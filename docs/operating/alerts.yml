@@ -63,6 +63,53 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} will be full in four hours. Lower the retention, or add space."
 
+      - alert: ApusArchiveObjectsLost
+        expr: apus_archive_lost_objects > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found missing or damaged objects in the bucket. Run apus archive verify."
+
+      - alert: ApusArchiveHalted
+        expr: max by (job) (apus_archive_halted) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive is halted, or its restore is unfinished. apus archive status says what to do."
+
+      - alert: ApusArchiveReadsFail
+        expr: apus_archive_reads_failing > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read archived records. apus archive status says why."
+
+      - alert: ApusArchiveCatalogsFail
+        expr: max by (job) (apus_archive_catalog_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No catalog is written, or garbage is not deleted. apus archive status says why."
+
+      - alert: ApusArchiveCatalogStale
+        expr: max by (job) (apus_archive_catalog_lag_seconds) > 1800
+        labels: {severity: critical}
+        annotations:
+          summary: "A restore would lose all that was written in the last {{ $value }} s. See apus archive status."
+
+      - alert: ApusArchiveProblem
+        expr: apus_archive_problem > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem with the bucket. apus archive status says which."
+
+      - alert: ApusArchiveBehind
+        expr: max by (job, topic) (apus_archive_lag_seconds) > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Records of {{ $labels.topic }} have waited an hour for their upload. See apus archive status."
+
       - alert: ApusEventLoopsBusy
         expr: avg_over_time(kafka_network_socketserver_networkprocessoravgidle_percent[5m]) < 0.2
         for: 15m

@@ -22,9 +22,6 @@ extension ScrapeSource {
             remote("fetchrequests", "Downloads from the bucket.", down.requests),
             remote("fetcherrors", "Downloads that failed.", down.errors),
             MetricFamily(
-                "apus_archive_problem", .gauge, "1 while the bucket holds up uploads or installs.",
-                .count(backlog.problem == nil ? 0 : 1)),
-            MetricFamily(
                 "apus_archive_cache_bytes", .gauge, "Archived bytes in memory.",
                 .count(Int(down.cachedBytes))),
             MetricFamily(
@@ -35,7 +32,37 @@ extension ScrapeSource {
                 "apus_archive_installs_total", .counter,
                 "Logs that were restarted at the end of their archive.",
                 .count(archives.installCount)),
-        ] + archiveTopicFamilies(backlog, image)
+            MetricFamily(
+                "apus_archive_repaired_objects_total", .counter,
+                "Missing or damaged objects that this broker has replaced.",
+                .count(archives.repairedCount)),
+        ] + archiveProblemFamilies(archives, backlog) + archiveTopicFamilies(backlog, image)
+    }
+
+    private func archiveProblemFamilies(
+        _ archives: ArchiveService, _ backlog: ArchiveService.Backlog
+    ) -> [MetricFamily] {
+        func flag(_ name: String, _ help: String, _ isSet: Bool) -> MetricFamily {
+            MetricFamily("apus_archive_\(name)", .gauge, help, .count(isSet ? 1 : 0))
+        }
+        let (catalogs, readsFail) = (archives.catalogs, archives.areReadsFailing)
+        let (isHalted, catalogsFail) = (catalogs?.isHalted == true, catalogs?.isFailing == true)
+        let lost = archives.losses.reduce(0) { $0 + $1.objectCount }
+        return [
+            flag(
+                "problem", "1 while anything is wrong with the archive.",
+                backlog.problem != nil || isHalted || catalogsFail || readsFail || lost > 0),
+            flag("halted", "1 while the archive is halted or its restore is unfinished.", isHalted),
+            flag("catalog_failing", "1 while catalogs or sweeps fail.", catalogsFail),
+            flag("reads_failing", "1 while reads of archived records fail.", readsFail),
+            MetricFamily(
+                "apus_archive_catalog_lag_seconds", .gauge,
+                "How long ago the newest catalog was last up to date.",
+                .count(Int((catalogs?.lagMilliseconds ?? 0) / 1000))),
+            MetricFamily(
+                "apus_archive_lost_objects", .gauge,
+                "Objects that are known to be missing or damaged.", .count(lost)),
+        ]
     }
 
     /// For each tiered topic, over the partitions that this broker leads.
