@@ -16,6 +16,8 @@ struct SnapshotUpload {
         case complete(StoreCatalog)
         /// Take a new snapshot, with compaction paused.
         case outdated
+        /// An object that an upload goes on from is missing or damaged.
+        case broken(ArchiveError)
     }
 
     private struct Job {
@@ -71,6 +73,7 @@ struct SnapshotUpload {
                 case .idle: isOutdated = isOutdated || hasChanged(jobs[index])
                 }
             }
+            if let failure, failure.isLoss { return .broken(failure) }
             if let failure { throw archive.connection.translate(failure) }
             if isOutdated { return .outdated }
         }

@@ -30,9 +30,28 @@ struct StoreCatalog: Sendable {
 }
 
 extension StoreCatalog {
-    /// Downloads a catalog. Returns nil if there is none with that name.
-    init?(_ name: CatalogName, from connection: ArchiveConnection) throws(LogStoreError) {
-        let key = ArchiveLedger.keys.catalog(name)
+    func upload(as role: CatalogListing.Role, _ name: CatalogName, to connection: ArchiveConnection)
+        throws(LogStoreError)
+    {
+        let key = role.key(name)
+        try connection.request { $0.put(key, ObjectData(bytes: sealed(key: key)), then: $1) }
+    }
+
+    /// Downloads the first object of a catalog that is neither missing nor damaged; nil if there is none.
+    static func sound(
+        _ name: CatalogName, as roles: [CatalogListing.Role] = CatalogListing.Role.allCases,
+        from connection: ArchiveConnection
+    ) throws(LogStoreError) -> StoreCatalog? {
+        for role in roles {
+            let found = try connection.unlessDamaged { () throws(LogStoreError) in
+                try StoreCatalog(key: role.key(name), from: connection)
+            }
+            if let found { return found }
+        }
+        return nil
+    }
+
+    private init?(key: String, from connection: ArchiveConnection) throws(LogStoreError) {
         let bytes: Bytes? = try connection.request { store, then in
             store.get(key, range: 0..<ArchiveLedger.sizeLimit) { result in
                 if case .failure(let error) = result, error.kind == .missing {

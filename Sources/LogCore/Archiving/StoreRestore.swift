@@ -3,13 +3,17 @@ internal import ApusLogEngine
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
-/// Builds a store's directory from the newest catalog of an archive. It only reads the archive. Blocks.
+/// Builds a store's directory from a catalog of an archive. It only reads the archive. Blocks.
+///
+/// It first checks that all objects are there. A lost manifest or page is rebuilt in memory, and lost records
+/// fail the restore unless the caller accepts that.
 ///
 /// The ledger says `restoring` from before the first file until all are on disk. Until then nothing opens
 /// the directory, and another restore starts afresh in it.
 struct StoreRestore {
     private let path: String
     private let settings: ArchiveSettings
+    private let options: RestoreOptions
     private let world: World
     private let connection: ArchiveConnection
 
@@ -18,7 +22,8 @@ struct StoreRestore {
         LogDirectory.lockName, ArchiveLedger.fileName + ".tmp", "lost+found",
     ]
 
-    init(to path: String, from settings: ArchiveSettings, world: World) {
+    init(to path: String, from settings: ArchiveSettings, _ options: RestoreOptions, world: World) {
+        self.options = options
         self.path = path
         self.settings = settings
         self.world = world
@@ -29,23 +34,20 @@ struct StoreRestore {
         let files = world.files
         // Checked before the lock too, which would leave a file in somebody else's directory.
         try engine { () throws(LogError) in _ = try Self.leftovers(in: path, files) }
-        let (name, catalog) = try newestCatalog()
-        guard let identity = try retrying(connection.identity) else { throw noArchive }
+        let (name, catalog, isNewest) = try chosenCatalog()
+        let unsound = try checkPlan(catalog)
         var ledger = ArchiveLedger(
-            phase: .restoring, identity: identity, writer: world.random.next(), attempted: name,
-            settled: name.number)
+            phase: .restoring,
+            identity: try retrying(connection.soundIdentity) ?? .random(world.random),
+            writer: world.random.next())
+        let finished = Guarded(ledger)
         var hooks = LogDirectory.Hooks()
         hooks.didLock = { [ledger] (path, files) throws(LogError) in
             try Self.begin(in: path, ledger, files)
         }
-        for var entry in catalog.entries {
-            if staysInArchive(entry, catalog) { entry.evictedBelow = entry.head.end }
-            ledger.entries[entry.partition] = entry
-        }
-        ledger.phase = .active
-        hooks.willMarkClean = { [ledger] (context, _) throws(LogError) in
+        hooks.willMarkClean = { (context, _) throws(LogError) in
             try context.writing { () throws(FileError) in
-                try ledger.write(in: context.path, context.files)
+                try finished.withLock { $0 }.write(in: context.path, context.files)
             }
         }
         let directory = try engine { () throws(LogError) in
@@ -53,26 +55,33 @@ struct StoreRestore {
         }
         defer { directory.abandon() }
 
-        let entries = ledger.sortedEntries
-        let new = entries.map { entry in
+        let new = catalog.entries.map { entry in
             let settings = catalog.topics[entry.partition.topic]?.settings ?? TopicSettings()
             return LogDirectory.NewLog(
                 partition: entry.partition, topicID: entry.topicID,
                 configuration: settings.logConfiguration)
         }
-        var copied = 0
-        for (entry, log) in zip(
-            entries, try engine { () throws(LogError) in try directory.createLogs(new) })
-        {
-            copied += try copy(entry, to: log)
+        let logs = try engine { () throws(LogError) in try directory.createLogs(new) }
+        var (copied, losses) = (0, [LostRecords]())
+        for (var entry, log) in zip(catalog.entries, logs) {
+            let isSound = !unsound.contains(entry.partition)
+            if isNewest, isSound, staysInArchive(entry, catalog) {
+                entry.evictedBelow = entry.head.end
+            }
+            let (bytes, head) = try copy(entry, to: log, isSound: isSound, &losses)
+            copied += bytes
+            // Any other partition starts a new archive.
+            if isNewest, head == entry.head { ledger.entries[entry.partition] = entry }
         }
+        // Otherwise all catalogs count as another store's, and only a takeover replaces them.
+        if isNewest, losses.isEmpty, !options.isDrill {
+            (ledger.attempted, ledger.settled) = (name, name.number)
+        }
+        ledger.phase = .active
+        finished.withLock { [ledger] in $0 = ledger }
         try catalog.topics.write(in: path, files)
         try engine { () throws(LogError) in try directory.close() }
-        return RestoreSummary(time: catalog.time.rawValue, copiedBytes: copied)
-    }
-
-    private var noArchive: LogStoreError {
-        connection.refusal("\(connection.location) has no archive of a store")
+        return RestoreSummary(time: catalog.time.rawValue, copiedBytes: copied, losses: losses)
     }
 
     private func engine<Success>(_ body: () throws(LogError) -> Success) throws(LogStoreError)
@@ -95,16 +104,62 @@ struct StoreRestore {
         return try body()
     }
 
-    private func newestCatalog() throws(LogStoreError) -> (CatalogName, StoreCatalog) {
-        let found = try retrying { () throws(LogStoreError) -> (CatalogName, StoreCatalog)? in
-            guard let name = try connection.catalogNames().last else { return nil }
-            guard let catalog = try StoreCatalog(name, from: connection) else {
-                throw connection.refusal("the store at \(connection.location) keeps changing")
+    // MARK: The plan
+
+    private typealias Choice = (name: CatalogName, catalog: StoreCatalog, isNewest: Bool)
+
+    private func chosenCatalog() throws(LogStoreError) -> Choice {
+        // The store may delete a catalog just after it was listed.
+        let found = try retrying { () throws(LogStoreError) -> Choice? in
+            let newest = try CatalogListing(connection).names.last
+            guard let name = options.point?.catalog ?? newest else { return nil }
+            guard let catalog = try StoreCatalog.sound(name, from: connection) else {
+                throw .damaged(
+                    file: connection.location + "/" + ArchiveLedger.keys.catalog(name), position: 0,
+                    reason: "no copy of it can be read; set RestoreOptions.point to another one of "
+                        + "LogStore.restorePoints")
             }
-            return (name, catalog)
+            return (name, catalog, name == newest)
         }
-        guard let found else { throw noArchive }
+        guard let found else {
+            throw connection.refusal("\(connection.location) has no archive of a store")
+        }
         return found
+    }
+
+    /// Returns the partitions that lack an object. Damage among the batches shows only when they are copied.
+    private func checkPlan(_ catalog: StoreCatalog) throws(LogStoreError) -> Set<TopicPartition> {
+        var (unsound, lost, isDamaged) = (Set<TopicPartition>(), [LostRecords](), false)
+        for entry in catalog.entries {
+            var repair = repairInMemory(entry)
+            if try retrying({ () throws(LogStoreError) in try repair.check(reading: nil) }) {
+                continue
+            }
+            unsound.insert(entry.partition)
+            if options.acceptsLoss { continue }
+            isDamaged = isDamaged || repair.faults.contains { $0.damage != nil }
+            lost += try retrying { () throws(LogStoreError) in try repair.lostRecords() }
+        }
+        try accept(lost, isDamaged: isDamaged)
+        return unsound
+    }
+
+    /// It has a cache of its own, and leaves the archive as it is.
+    private func repairInMemory(_ entry: ArchiveLedger.Entry) -> PartitionRepair {
+        let reader = ArchiveReader(
+            OverlayStore(settings.objects), world: world, sizes: settings.sizes,
+            cacheBytes: max(settings.cacheBytes, 0), after: { _, job in job() })
+        return PartitionRepair(entry, log: nil, ArchiveUploads(reader), connection)
+    }
+
+    private func accept(_ lost: [LostRecords], isDamaged: Bool) throws(LogStoreError) {
+        if lost.isEmpty || options.acceptsLoss { return }
+        let reason =
+            "\(lost.summary): put the objects back, or set RestoreOptions.acceptsLoss to get all "
+            + "the rest"
+        throw isDamaged
+            ? .damaged(file: connection.location, position: 0, reason: reason)
+            : connection.refusal(reason)
     }
 
     // MARK: The directory
@@ -159,33 +214,85 @@ struct StoreRestore {
             && catalog.topics[entry.partition.topic]?.allowsEviction == true
     }
 
-    /// Returns the bytes that it has downloaded.
-    private func copy(_ entry: ArchiveLedger.Entry, to log: Log) throws(LogStoreError) -> Int {
-        let head = entry.head
-        var (next, copied) = (max(head.start, entry.evictedBelow), 0)
-        if next >= head.end, next > .zero {
-            try engine { () throws(LogError) in try log.truncateFully(startingAt: next) }
+    /// Returns the bytes that it has downloaded, and the head under which it has read the last of them.
+    private func copy(
+        _ entry: ArchiveLedger.Entry, to log: Log, isSound: Bool, _ losses: inout [LostRecords]
+    ) throws(LogStoreError) -> (bytes: Int, head: ArchiveHead) {
+        var copy = try engine { () throws(LogError) in try PartitionCopy(entry, to: log) }
+        var source = repairInMemory(entry)
+        if !isSound { losses += try mend(&source, reading: nil) }
+        while copy.next < entry.head.end {
+            let head = source.entry.head
+            guard let loss = try copySlice(from: source, into: &copy) else { continue }
+            losses += try mend(&source, reading: copy.next..<head.end)
+            if source.entry.head == head { throw connection.translate(loss) }
         }
-        let segmentBytes = log.configuration.segmentBytes
-        while next < head.end {
-            let read = ArchiveRead(from: next, maxBytes: min(segmentBytes, 4 << 20))
-            let slice = try retrying { () throws(LogStoreError) in
-                try connection.call { connection.reader.read(read, in: entry.archive, then: $0) }
-            }
-            guard let first = try? RecordBatchHeader(reading: slice.records), slice.end > next
-            else {
-                throw connection.refusal("the archive of \(entry.partition) has nothing at \(next)")
-            }
-            // A batch may be older than a setting that has made the segments smaller.
-            log.configuration.segmentBytes = max(segmentBytes, slice.records.count)
-            try engine { () throws(LogError) in
-                let start = min(first.baseOffset, head.start)
-                if copied == 0, start > .zero { try log.truncateFully(startingAt: start) }
-                try log.appendAsFollower(slice.records)
-            }
-            (next, copied) = (slice.end, copied + slice.records.count)
+        try engine { () throws(LogError) in try copy.finish() }
+        return (copy.copiedBytes, source.entry.head)
+    }
+
+    /// Makes all offsets readable, and returns those that it had to give up.
+    private func mend(_ source: inout PartitionRepair, reading offsets: Range<Offset>?)
+        throws(LogStoreError) -> [LostRecords]
+    {
+        if try retrying({ () throws(LogStoreError) in try source.check(reading: offsets) }) {
+            return []
         }
-        try engine { () throws(LogError) in try log.advanceLogStart(to: head.start) }
-        return copied
+        let (checked, isDamaged) = (source, source.faults.contains { $0.damage != nil })
+        let lost = try retrying { () throws(LogStoreError) in
+            source = checked
+            return try source.run(reading: offsets, isSkipping: true)
+        }
+        try accept(lost, isDamaged: isDamaged)
+        return lost
+    }
+
+    /// - Returns: the error, if an object is missing or damaged.
+    private func copySlice(from source: PartitionRepair, into copy: inout PartitionCopy)
+        throws(LogStoreError) -> ArchiveError?
+    {
+        let slice: ArchiveSlice
+        switch try download(copy.nextRead, from: source) {
+        case .success(let found): slice = found
+        case .failure(let loss): return loss
+        }
+        guard let first = try? RecordBatchHeader(reading: slice.records), slice.end > copy.next
+        else {
+            throw connection.refusal(
+                "the archive of \(source.entry.partition) has nothing at \(copy.next)")
+        }
+        let open = try engine { () throws(LogError) in try copy.transaction(cutOffBy: first) }
+        guard let open else {
+            try engine { () throws(LogError) in try copy.append(slice, first: first) }
+            return nil
+        }
+        var read = ArchiveRead(from: max(open, source.entry.head.start), maxBytes: 1)
+        read.isCommitted = true
+        let aborted = try download(read, from: source).mapError(connection.translate).get().aborted
+        let isAborted = aborted.contains { $0.firstOffset == open }
+        try engine { () throws(LogError) in
+            try copy.end(as: isAborted ? .abort : .commit, in: first)
+        }
+        return nil
+    }
+
+    /// The failure is a missing or damaged object. Any other is thrown.
+    private func download(_ read: ArchiveRead, from source: PartitionRepair) throws(LogStoreError)
+        -> Result<ArchiveSlice, ArchiveError>
+    {
+        var loss: ArchiveError?
+        do throws(LogStoreError) {
+            return .success(
+                try retrying { () throws(LogStoreError) -> ArchiveSlice in
+                    let result = try connection.outcome {
+                        source.uploads.reader.read(read, in: source.entry.archive, then: $0)
+                    }
+                    if case .failure(let error) = result { loss = error.isLoss ? error : nil }
+                    return try result.mapError(connection.translate).get()
+                })
+        } catch {
+            guard let loss else { throw error }
+            return .failure(loss)
+        }
     }
 }

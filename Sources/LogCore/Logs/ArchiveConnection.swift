@@ -87,18 +87,23 @@ final class ArchiveConnection: Sendable {
         }
     }
 
-    /// Ascending.
-    func catalogNames() throws(LogStoreError) -> [CatalogName] {
-        let add: @Sendable (inout [CatalogName], ObjectPage.Entry) -> Void = { names, entry in
-            if let name = ArchiveLedger.keys.catalogName(ofKey: entry.key) { names.append(name) }
+    /// nil if it is missing or damaged.
+    func soundIdentity() throws(LogStoreError) -> UUID128? {
+        try unlessDamaged { () throws(LogStoreError) in
+            try call { ArchiveLedger.keys.readIdentity(from: reader.store, then: $0) }
         }
-        return try request {
-            $0.reduce(prefix: ArchiveLedger.keys.catalogs, into: [], add, then: $1)
-        }.sorted()
     }
 
-    func identity() throws(LogStoreError) -> UUID128? {
-        try call { ArchiveLedger.keys.readIdentity(from: reader.store, then: $0) }
+    /// Gives nil if `read` keeps finding damage. One bad read does not mean that the object is damaged.
+    func unlessDamaged<Value>(_ read: () throws(LogStoreError) -> Value?) throws(LogStoreError)
+        -> Value?
+    {
+        for _ in 0..<3 {
+            do throws(LogStoreError) { return try read() } catch {
+                guard case .damaged = error else { throw error }
+            }
+        }
+        return nil
     }
 
     func translate(_ error: ArchiveError) -> LogStoreError {

@@ -11,6 +11,8 @@ final class StoreArchive: Sendable {
     let settings: ArchiveSettings
     let connection: ArchiveConnection
 
+    private static let lossAdvice = "; verifyArchive repairs what it can, and names the rest"
+
     private let directory: LogDirectory
     private let disk: DiskQueue
     private let current: Guarded<ArchiveLedger>
@@ -117,6 +119,14 @@ final class StoreArchive: Sendable {
     {
         disk.widen()
         defer { disk.narrow() }
-        return try connection.call { start(connection.reader, $0) }
+        switch try connection.outcome(of: { start(connection.reader, $0) }) {
+        case .success(let value): return value
+        case .failure(.damaged(let key, let reason)):
+            throw connection.translate(.damaged(key: key, reason: reason + Self.lossAdvice))
+        case .failure(let error):
+            throw error.isLoss
+                ? connection.refusal(error.description + Self.lossAdvice)
+                : connection.translate(error)
+        }
     }
 }

@@ -40,7 +40,7 @@ public struct ArchiveStatus: Sendable, Hashable {
     public let pendingRecords: Int64
     /// None of them is older than this; zero without any.
     public let lag: Duration
-    /// Why the last attempt has failed; nil if it has not.
+    /// Why the last attempt has failed, or which records the archive has lost; nil if all is well.
     public let problem: String?
 }
 
@@ -50,4 +50,6 @@ public struct RestoreSummary: Sendable, Hashable {
     public let time: Int64
     /// Bytes of batches that were downloaded.
     public let copiedBytes: Int
+    /// What it could not bring back. There is none without `RestoreOptions.acceptsLoss`.
+    public let losses: [LostRecords]
 }

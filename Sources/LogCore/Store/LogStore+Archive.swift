@@ -1,6 +1,6 @@
 internal import ApusArchive
 internal import ApusLogEngine
-package import ApusPrimitives
+internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Dispatch
 
@@ -30,8 +30,9 @@ extension LogStore {
         try await DiskQueue(width: 1).run { try self.archiveNow() }
     }
 
-    /// Makes the archive's place this store's, and uploads the store to it. **Whatever archive was there is
-    /// lost**, and a store that still writes to it stops archiving.
+    /// Makes the archive's place this store's, and uploads the store to it. A store that still writes to it
+    /// stops archiving. If the archive there may have what this store lacks, it is set aside: `restorePoints`
+    /// lists it until `discardReplacedArchives` is called.
     ///
     /// Call it when archiving has stopped because the place is new, holds another store's archive, or has
     /// records that this store has lost.
@@ -50,38 +51,61 @@ extension LogStore {
         try await DiskQueue(width: 1).run { try self.takeOverArchive() }
     }
 
-    /// Builds a store from its archive: topics, settings, records and cursors as they were at one moment, with
-    /// whole transactions. Open it with `LogStore.open`.
+    /// Gives up the archives that `takeOverArchive` has set aside. Their objects are deleted after
+    /// `ArchiveSettings.deleteDelay`.
     ///
-    ///     try LogStore.restore(from: archive, to: "/var/lib/shop")
-    ///
-    /// It only reads the archive, so it may run beside the store that writes to it. With `localBytes` set,
-    /// topics that can be evicted stay in the archive, and the new store needs it to be opened.
-    ///
-    /// - Parameter path: a directory that is missing, is empty, or holds a restore that did not finish.
-    /// - Throws: `io` for any other directory, without an archive, or if the object store keeps failing;
-    ///   `damaged`, `locked`, `storageFull`.
-    @discardableResult
-    public static func restore(from archive: ArchiveSettings, to path: String) throws
-        -> RestoreSummary
-    {
-        try restore(from: archive, to: absolute(path), world: .posix(log: MessageLog(handler: nil)))
+    /// - Throws: as `archiveNow`.
+    public func discardReplacedArchives() throws {
+        let archiver = try requireArchiver()
+        try archiver.exclusively { () throws(LogStoreError) in
+            try upload(archiver)
+            try archiver.discardReplaced()
+        }
     }
 
     /// As the form that blocks.
-    @discardableResult
-    public static func restore(from archive: ArchiveSettings, to path: String) async throws
-        -> RestoreSummary
-    {
-        try await DiskQueue(width: 1).run { try restore(from: archive, to: path) }
+    public func discardReplacedArchives() async throws {
+        try await DiskQueue(width: 1).run { try self.discardReplacedArchives() }
     }
 
-    /// As above, in a world of the caller's.
+    /// Reads the whole archive, and uploads again what is missing or damaged there and still on the disk.
+    /// Other uploads wait for one partition at a time.
+    ///
+    /// - Returns: the records that are in neither place. Reading them throws until their objects are put
+    ///   back, or until `skipLostRecords`.
+    /// - Throws: as `archiveNow`.
+    public func verifyArchive() throws -> [LostRecords] { try repairArchive(isSkipping: false) }
+
+    /// As the form that blocks.
+    public func verifyArchive() async throws -> [LostRecords] {
+        try await DiskQueue(width: 1).run { try self.verifyArchive() }
+    }
+
+    /// As `verifyArchive`, and **gives up the records that it returns**. Readers then pass their offsets.
     @discardableResult
-    package static func restore(from archive: ArchiveSettings, to path: String, world: World) throws
-        -> RestoreSummary
-    {
-        try StoreRestore(to: path, from: archive, world: world).run()
+    public func skipLostRecords() throws -> [LostRecords] { try repairArchive(isSkipping: true) }
+
+    /// As the form that blocks.
+    @discardableResult
+    public func skipLostRecords() async throws -> [LostRecords] {
+        try await DiskQueue(width: 1).run { try self.skipLostRecords() }
+    }
+
+    private func repairArchive(isSkipping: Bool) throws(LogStoreError) -> [LostRecords] {
+        let archiver = try requireArchiver()
+        try archiver.exclusively { () throws(LogStoreError) in
+            try upload(archiver)
+            try archiver.confirmCatalog()
+        }
+        var lost: [LostRecords] = []
+        for log in directory.logs {
+            try archiver.exclusively { () throws(LogStoreError) in
+                lost += try archiver.repair(
+                    log, reading: Offset.zero..<Offset(.max), isSkipping: isSkipping)
+            }
+        }
+        try runArchivePass()
+        return lost
     }
 
     // MARK: Passes
@@ -98,17 +122,22 @@ extension LogStore {
         let archiver = try requireArchiver()
         try archiver.exclusively { () throws(LogStoreError) in
             try upload(archiver)
+            try archiver.checkIfDue(directory.logs)
             for topic in try withState({ $0.topics.values.sorted { $0.name < $1.name } }) {
                 for partition in topic.present {
+                    if !archiver.isPublished { try upload(archiver) }
                     do throws(LogStoreError) {
                         try evict(partition, of: topic, archiver)
                         try expireEvicted(partition, archiver.archive)
                     } catch {
-                        guard case .unknownTopic = error else { throw error }
+                        if case .unknownTopic = error { continue }
+                        archiver.progress.withLock { $0.isCheckDue = true }
+                        throw error
                     }
                 }
             }
-            archiver.note(nil)
+            if !archiver.isPublished { try upload(archiver) }
+            archiver.note(archiver.describeLosses())
         }
     }
 
@@ -145,7 +174,8 @@ extension LogStore {
 
     // MARK: Eviction
 
-    /// Moves the log's start past the archived segments that it need not keep. Housekeeping deletes them.
+    /// Moves the log's start past the archived segments that it need not keep, once it has read them back.
+    /// Housekeeping deletes them.
     ///
     /// - Precondition: the newest catalog has the ledger's heads.
     private func evict(_ partition: PartitionCore, of topic: TopicCore, _ archiver: Archiver)
@@ -164,7 +194,8 @@ extension LogStore {
             }
             target = max(target, next.base)
         }
-        guard target > listing.start else { return }
+        guard target > listing.start, try archiver.confirmCopy(of: listing.start..<target, in: log)
+        else { return }
         // Not beside retention, a backup or a change of the settings.
         try retention.withLock { [target] (_) throws(LogStoreError) in
             try changes.withLock { (_) throws(LogStoreError) in
