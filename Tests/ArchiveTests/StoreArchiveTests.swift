@@ -271,7 +271,7 @@ struct StoreArchiveTests {
         _ = try fill(store)
         try store.close()
         #expect(failure { try restore("/store") }.contains("missing or empty"))
-        scene.objects.fail { $0.contains(".page") }
+        scene.objects.fail { $0.contains(".piece") }
         #expect(failure { try restore("/new") } == "the bucket is away")
         #expect(failure { _ = try scene.open("/new", nil) }.contains("has not finished"))
         #expect(

@@ -32,6 +32,8 @@ package final class StoreArchiveRound: @unchecked Sendable {
     let objects: FlakyObjects
     var store: LogStore?
     var localBytes: Int
+    /// A restore has said so. Opening then reports the transactions whose decisions are gone.
+    var hasLostCommits = false
     private var worlds: UInt64 = 0
     private var serial = 0
     private var isCompactionPaused = false
@@ -99,14 +101,14 @@ package final class StoreArchiveRound: @unchecked Sendable {
         return SimulatedWorld(disk: disk, clock: clock, seed: seed &* 1000 &+ worlds).world
     }
 
-    private func open(_ path: String, on disk: SimulatedDisk, _ archive: ArchiveSettings?) throws
+    func open(_ path: String, on disk: SimulatedDisk, _ archive: ArchiveSettings?) throws
         -> LogStore
     {
         var options = LogStore.Options()
         (options.housekeepingInterval, options.archive) = (nil, archive)
         let store = try LogStore.open(path, options: options, world: world(disk))
         try require(
-            !store.recovery.findings.contains(where: \.isDamage),
+            hasLostCommits || !store.recovery.findings.contains(where: \.isDamage),
             "opening finds \(store.recovery.findings)")
         return store
     }
@@ -322,16 +324,23 @@ package final class StoreArchiveRound: @unchecked Sendable {
             clock.advance(milliseconds: Self.delay)
         }
         try compare(opened())
+        try compare(restoredCopyWithoutGarbage())
+    }
+
+    /// Also checks that the archive has nothing more than the restore has read.
+    func restoredCopyWithoutGarbage() throws -> LogStore {
         objects.readKeys = []
-        try compare(restoredCopy())
+        let copy = try restoredCopy()
         try require(objects.rewrittenKeys.isEmpty, "written twice: \(objects.rewrittenKeys)")
         let keys = ArchiveKeys(folder: "store")
         let read = objects.readKeys.compactMap(keys.object(ofKey:))
-        for key in objects.keys where !objects.readKeys.contains(key) {
+        let needed = objects.readKeys.union(objects.readKeys.map { $0 + ".copy" })
+        for key in objects.keys where !needed.contains(key) {
             // A crash may leave versions that the head has yet to reach.
             let object = keys.object(ofKey: key)
             let newest = read.filter { $0.archive == object?.archive }.map(\.name.version).max()
             try require(object?.name.version ?? 0 > newest ?? .max, "\(key) is garbage")
         }
+        return copy
     }
 }

@@ -8,21 +8,23 @@ internal import LogCore
 /// Only the records of a lost piece that no disk had may be missing, and only if an error or a result has
 /// named them.
 final class StoreOperator {
-    enum Accident: CaseIterable {
-        case lostDisk, olderDisk, emptiedBucket
-        /// The store goes on.
-        case lostObject
-        case lostObjectAndDisk
+    private enum Accident: Equatable {
+        case lostDisk, olderDisk, emptiedBucket, deletedTopic, drill
+        /// The kind is a part of the key.
+        case lostObject(kind: String, isDiskLost: Bool)
     }
 
     /// The raw value is how a message names it.
     private enum Remedy: String, CaseIterable {
-        case restore = "restore"
-        case takeOver = "takeOverArchive"
-        case deleteRecords = "deleteRecords"
+        case restore = "LogStore.restore"
+        case acceptsLoss, takeOverArchive, deleteRecords, verifyArchive, skipLostRecords
     }
 
-    private static let objectKinds = ["identity", "catalogs", ".manifest", ".page", ".piece"]
+    private static let accidents: [Accident] =
+        [.lostDisk, .olderDisk, .emptiedBucket, .deletedTopic, .drill]
+        + ["identity", "catalogs", ".manifest", ".page", ".piece"].flatMap { kind in
+            [false, true].map { Accident.lostObject(kind: kind, isDiskLost: $0) }
+        }
 
     private let round: StoreArchiveRound
     private var random: SeededRandom
@@ -41,31 +43,37 @@ final class StoreOperator {
     }
 
     func run() throws {
-        let accident = Accident.allCases[Int(round.seed % UInt64(Accident.allCases.count))]
+        // Three seeds in a row differ in how much they keep on the disk.
+        let accident = Self.accidents[Int(round.seed / 3 % UInt64(Self.accidents.count))]
         try work()
         let olderDisk = round.disk.state
         try work()
-        if random.chance(2) { try passDelays() }
+        if accident == .deletedTopic || random.chance(2) { try passDelays() }
         let before = try StoreContents(round.opened())
         round.trace.append("the accident: \(accident)")
         switch accident {
         case .lostDisk: try start(on: DiskState())
         case .olderDisk: try start(on: olderDisk)
         case .emptiedBucket: try emptyBucket(before)
-        case .lostObject: try loseObject(isDiskLost: false)
-        case .lostObjectAndDisk:
-            try loseObject(isDiskLost: true)
-            try restore()
+        case .deletedTopic:
+            try round.opened().deleteTopic("events")
+            try round.opened().archiveNow()
+            try restore(at: { $0.topics.contains("events") })
+        case .drill: try drill()
+        case .lostObject(let kind, let isDiskLost): try loseObject(kind, isDiskLost: isDiskLost)
         }
-        try obey { try round.opened().archiveNow() }
+        try archive()
         if hasReplaced, accident == .lostDisk || accident == .olderDisk {
             try work()
             try passDelays()
             round.trace.append("the operator wants the replaced records back")
-            try restore()
+            try restore(at: \.isReplaced)
         }
         try requireKept(before, isUnchanged: true)
         try work()
+        try passDelays()
+        try obey { try apply(.verifyArchive, "") }
+        try round.opened().discardReplacedArchives()
         try passDelays()
         try requireKept(before, isUnchanged: false)
         try requireRestorable()
@@ -89,15 +97,24 @@ final class StoreOperator {
             }
             try store.cursor(named: "d").commit(partitions[0].endOffset, in: partitions[0])
             try store.runHousekeeping()
-            try obey { try round.opened().archiveNow() }
+            try archive()
+        }
+    }
+
+    /// Uploads, and attends to the status.
+    private func archive() throws {
+        try obey {
+            try round.opened().archiveNow()
+            guard let problem = try round.opened().archiveStatus?.problem else { return }
+            throw LogStoreError.io(path: "", reason: problem)
         }
     }
 
     private func passDelays() throws {
-        for _ in 0..<3 {
+        for _ in 0..<4 {
             round.clock.advance(milliseconds: StoreArchiveRound.delay)
             try round.opened().runHousekeeping()
-            try obey { try round.opened().archiveNow() }
+            try archive()
         }
     }
 
@@ -121,6 +138,20 @@ final class StoreOperator {
         try start(on: round.disk.state)
     }
 
+    /// A copy that is written to and closed must leave the archive to the store.
+    private func drill() throws {
+        let disk = SimulatedDisk(DiskState(), clock: round.clock)
+        var options = RestoreOptions()
+        options.isDrill = true
+        try LogStore.restore(from: settings, to: "/drill", options: options, world: round.world(disk))
+        let (keys, copy) = (objects.keys, try round.open("/drill", on: disk, settings))
+        let (found, expected) = (try round.moment(of: copy), try round.moment(of: round.opened()))
+        try require(found["events-0"] == expected["events-0"], "a drill gives \(found)")
+        try copy.topic("events").append("only in the drill")
+        try copy.close()
+        try require(objects.keys == keys, "a drill has changed the archive")
+    }
+
     private func firstOnDisk(of partition: String) throws -> Int64 {
         try round.opened().runHousekeeping()
         let names = try round.disk.list("/store/" + partition).filter { $0.hasSuffix(".log") }
@@ -128,24 +159,22 @@ final class StoreOperator {
     }
 
     /// Removes one of the objects that a restore reads, or flips a bit in it.
-    private func loseObject(isDiskLost: Bool) throws {
+    private func loseObject(_ kind: String, isDiskLost: Bool) throws {
         objects.readKeys = []
         _ = try round.restoredCopy()
-        let kind = Self.objectKinds[Int(round.seed / 5 % UInt64(Self.objectKinds.count))]
         let candidates = objects.keys.filter { objects.readKeys.contains($0) && $0.contains(kind) }
         if candidates.isEmpty { return }
         let key = candidates[random.below(candidates.count)]
         if let (name, offsets) = try objects.records(in: key) {
-            // A transaction goes with its marker, which follows its record.
             let end = try isDiskLost ? .max : firstOnDisk(of: name)
             if offsets.lowerBound < end {
-                excused[name] = offsets.lowerBound - 1..<min(offsets.upperBound, end)
+                excused[name] = offsets.lowerBound..<min(offsets.upperBound, end)
             }
         }
         let isRemoved = random.chance(2)
         round.trace.append("\(key) is \(isRemoved ? "lost" : "damaged")")
         if isRemoved { try objects.lose(key) } else { try objects.damage(key) }
-        if isDiskLost { return }
+        if isDiskLost { return try follow(Remedy.restore.rawValue, depth: 0) }
         round.localBytes = 0
         try start(on: round.disk.state)
     }
@@ -163,32 +192,55 @@ final class StoreOperator {
     }
 
     private func follow(_ message: String, depth: Int) throws {
-        let offered = Remedy.allCases.filter { message.contains($0.rawValue) }
+        // It has no objects to put back.
+        let advice = message.split(separator: "put the objects back and call verifyArchive")
+        let offered = Remedy.allCases.filter { advice.last?.contains($0.rawValue) == true }
         try require(!offered.isEmpty && depth < 12, "there is no way out of: \(message)")
         let remedy = offered[random.below(offered.count)]
         round.trace.append("\(message) -> \(remedy)")
-        do {
-            switch remedy {
-            case .restore: try restore()
-            case .takeOver:
-                hasReplaced = true
-                try round.opened().takeOverArchive()
-            case .deleteRecords:
-                let words = message.split { " :()".contains($0) }
-                for partition in try round.opened().topics().flatMap(\.partitions)
-                where partition.name == words[0] {
-                    try partition.deleteRecords(before: words.last.flatMap { Int64($0) } ?? 0)
-                }
-            }
-        } catch let error as LogStoreError {
+        do { try apply(remedy, message) } catch let error as LogStoreError {
             try follow(error.description, depth: depth + 1)
         }
     }
 
+    private func apply(_ remedy: Remedy, _ message: String) throws {
+        switch remedy {
+        case .restore: try restore()
+        case .acceptsLoss: try restore(acceptsLoss: true)
+        case .takeOverArchive:
+            try round.opened().takeOverArchive()
+            hasReplaced = true
+        case .deleteRecords:
+            let words = message.split { " :()".contains($0) }
+            for partition in try round.opened().topics().flatMap(\.partitions)
+            where partition.name == words[0] {
+                try partition.deleteRecords(before: words.last.flatMap { Int64($0) } ?? 0)
+            }
+        case .verifyArchive: if try !round.opened().verifyArchive().isEmpty { try archive() }
+        case .skipLostRecords: note(try round.opened().skipLostRecords())
+        }
+    }
+
+    private func note(_ losses: [LostRecords]) {
+        named += losses.map { ("\($0.topic)-\($0.partition)", $0.offsets) }
+    }
+
     /// Replaces the store with one from the archive.
-    private func restore() throws {
+    private func restore(at isWanted: ((RestorePoint) -> Bool)? = nil, acceptsLoss: Bool = false)
+        throws
+    {
         let disk = SimulatedDisk(DiskState(), clock: round.clock)
-        try LogStore.restore(from: settings, to: "/store", world: round.world(disk))
+        var options = RestoreOptions()
+        options.acceptsLoss = acceptsLoss
+        if let isWanted {
+            options.point = try LogStore.restorePoints(in: settings, world: round.world(disk))
+                .last(where: isWanted)
+            try require(options.point != nil, "the store cannot be restored as it was")
+        }
+        let summary = try LogStore.restore(
+            from: settings, to: "/store", options: options, world: round.world(disk))
+        note(summary.losses)
+        round.hasLostCommits = summary.losses.contains { $0.topic.hasPrefix("__") }
         hasReplaced = false
         try start(on: disk.state)
     }
@@ -238,10 +290,8 @@ final class StoreOperator {
     }
 
     private func requireRestorable() throws {
-        let (live, copy) = (try round.opened(), try round.restoredCopy())
+        let (live, copy) = (try round.opened(), try round.restoredCopyWithoutGarbage())
         let (found, expected) = (try round.moment(of: copy), try round.moment(of: live))
         try require(found == expected, "a restore gives \(found), not \(expected)")
-        let problem = live.archiveStatus?.problem
-        try require(problem == nil, "the store still says: \(problem ?? "")")
     }
 }

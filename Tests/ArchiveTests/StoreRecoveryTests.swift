@@ -1,0 +1,158 @@
+import ApusArchive
+import ApusLogEngine
+import ApusObjectStorage
+import ApusPrimitives
+import Testing
+
+@testable import LogCore
+
+@Suite("A store whose archive or disk has had an accident")
+struct StoreRecoveryTests {
+    private let scene = Scene()
+    private var files: any FileSystem { scene.world.files }
+
+    /// Each record is a transaction, so its offset is even.
+    @discardableResult
+    private func fill(_ store: LogStore, _ count: Int = 20) throws -> LogPartition {
+        var settings = TopicSettings()
+        settings.segmentBytes = 1024
+        let topic = try store.openTopic("t", settings: settings)
+        for _ in 0..<count {
+            let value = RecordBytes(String(repeating: "x", count: 150))
+            try store.transaction { try $0.append(value, to: topic) }
+        }
+        return try topic.partition(0)
+    }
+
+    private func offsets(_ store: LogStore) throws -> [Int64] {
+        try store.topic("t").partition(0).all().map(\.offset)
+    }
+
+    private func evens(_ count: Int) -> [Int64] { (0..<Int64(count)).map { 2 * $0 } }
+
+    /// The paths of the objects of topic `t` with that ending.
+    private func objects(_ ending: String, of store: LogStore) throws -> [String] {
+        let log = try store.topic("t").partition(0).core.log
+        let prefix = try #require(store.archiver?.archive.entry(of: log)).archive.prefix
+        return try scene.objects.keys(prefix).filter { $0.hasSuffix(ending) }.map { "/bucket/" + $0 }
+    }
+
+    private func passDelays(_ store: LogStore) throws {
+        for _ in 0..<4 {
+            scene.clock.advance(3_600_000)
+            try store.archiveNow()
+        }
+    }
+
+    private func restore(_ path: String, _ change: (inout RestoreOptions) throws -> Void) throws
+        -> RestoreSummary
+    {
+        var options = RestoreOptions()
+        try change(&options)
+        return try LogStore.restore(
+            from: scene.settings(), to: path, options: options, world: scene.world)
+    }
+
+    @Test(
+        "the last local copy is evicted only once the archive has a sound one",
+        arguments: [true, false])
+    func eviction(isRemoved: Bool) throws {
+        var store = try scene.open("/store", scene.settings())
+        try fill(store)
+        try store.archiveNow()
+        let pieces = try objects(".piece", of: store)
+        try store.close()
+        for path in pieces {
+            if isRemoved { try files.remove(path) } else { try scene.flip(path, at: 70) }
+        }
+        store = try scene.open("/store", scene.settings(localBytes: 0))
+        for _ in 0..<2 { try store.archiveNow() }
+        try store.runHousekeeping()
+        #expect(try store.topic("t").partition(0).core.log.logStartOffset > .zero)
+        #expect(try offsets(store) == evens(20) && store.verifyArchive() == [])
+        #expect(try offsets(scene.restored()) == evens(20))
+    }
+
+    @Test("an idle store evicts nothing once its bucket is gone")
+    func goneBucket() throws {
+        let store = try scene.open("/store", scene.settings(localBytes: 0))
+        let log = try fill(store, 2).core.log
+        try store.archiveNow()
+        try files.rename("/bucket", to: "/gone")
+        try log.roll(now: scene.clock.wall())
+        #expect(failure(store.archiveNow).contains("does not have this store's archive"))
+        #expect(try log.logStartOffset == .zero)
+    }
+
+    @Test("what a takeover replaces can be restored until it is discarded")
+    func takeover() throws {
+        let first = try scene.open("/first", scene.settings())
+        try fill(first)
+        try first.close()
+        let empty = try scene.open("/empty", scene.settings())
+        try empty.takeOverArchive()
+        try passDelays(empty)
+        let points = try LogStore.restorePoints(in: scene.settings(), world: scene.world)
+        #expect(points.map(\.isReplaced) == [true, false] && points.map(\.topics) == [["t"], []])
+        _ = try restore("/back") { $0.point = points.first }
+        #expect(try offsets(scene.open("/back", nil)) == evens(20))
+        try empty.discardReplacedArchives()
+        try passDelays(empty)
+        #expect(try scene.objects.keys("store/logs/") == [])
+    }
+
+    @Test(
+        "a restore has every record although an object without records is lost",
+        arguments: ["identity", "catalog", ".manifest", ".page"])
+    func lostDescription(kind: String) throws {
+        let store = try scene.open("/store", scene.settings())
+        try fill(store)
+        try store.archiveNow()
+        let key = try #require(try scene.objects.keys().first { $0.contains(kind) })
+        let paths = kind.hasPrefix(".") ? try objects(kind, of: store) : ["/bucket/" + key]
+        for path in paths { try files.remove(path) }
+        #expect(try !paths.isEmpty && restore("/new") { _ in }.losses == [])
+        let restored = try scene.open("/new", scene.settings())
+        try fill(restored, 1)
+        try passDelays(restored)
+        #expect(try offsets(scene.restored()) == evens(21))
+    }
+
+    @Test("a lost piece is named, and all other transactions come back", arguments: 0..<3)
+    func lostPiece(number: Int) throws {
+        let store = try scene.open("/store", scene.settings())
+        try fill(store, 6)
+        try store.archiveNow()
+        let piece = try objects(".piece", of: store)[number]
+        try files.remove(piece)
+        let refusal = failure { _ = try restore("/new") { _ in } }
+        #expect(refusal.contains(piece.dropFirst(8)) && refusal.contains("acceptsLoss"))
+        #expect(try files.attributes("/new") == nil)
+        let losses = try restore("/new") { $0.acceptsLoss = true }.losses
+        let lost = try #require(losses.first).offsets
+        let restored = try scene.open("/new", scene.settings())
+        try fill(restored, 1)
+        #expect(try losses.count == 1 && offsets(restored) == evens(7).filter { !lost.contains($0) })
+        #expect(failure(restored.archiveNow).contains("takeOverArchive"))
+    }
+
+    @Test("evicted records that are lost are reported until they are put back or skipped")
+    func lostEvicted() throws {
+        let store = try scene.open("/store", scene.settings(localBytes: 0))
+        try fill(store)
+        try store.archiveNow()
+        try store.runHousekeeping()
+        let pieces = try objects(".piece", of: store)
+        for path in pieces { try files.rename(path, to: path + ".away") }
+        try passDelays(store)
+        #expect(store.archiveStatus?.problem?.hasPrefix("t-0 lacks offsets 0 to") == true)
+        #expect(failure { _ = try offsets(store) }.contains("verifyArchive"))
+        for path in pieces { try files.rename(path + ".away", to: path) }
+        #expect(try store.verifyArchive() == [] && store.archiveStatus?.problem == nil)
+
+        for path in pieces { try files.remove(path) }
+        let lost = try store.skipLostRecords().map(\.offsets)
+        let rest = evens(20).filter { offset in !lost.contains { $0.contains(offset) } }
+        #expect(try !rest.isEmpty && offsets(store) == rest && offsets(scene.restored()) == rest)
+    }
+}
