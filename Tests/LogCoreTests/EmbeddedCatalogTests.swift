@@ -45,6 +45,14 @@ struct EmbeddedCatalogTests {
         #expect(try TopicCatalog.read(in: path, files)["half"]?.state == .live)
     }
 
+    @Test("finishing a creation keeps a partition that has records and has lost its id")
+    func creatingOverRecords() throws {
+        try open().createTopic("half").append("kept")
+        try changeCatalog { $0["half"]?.state = .creating }
+        try files.remove(path + "/half-0/partition.metadata")
+        #expect(try open().topic("half").values == ["kept"])
+    }
+
     @Test("a topic whose deletion a crash cut short is gone")
     func deleting() throws {
         do {

@@ -23,8 +23,13 @@ struct TopicLogs {
         let ids = line.partitions(in: indices)
         var new: [LogDirectory.NewLog] = []
         for id in ids {
-            // A crash may have left a directory that does not know its topic yet.
-            if let log = directory.log(id), log.topicID == .zero { try directory.deleteLog(id) }
+            // A crash may have left a directory that does not know its topic yet. One with records has
+            // lost its id instead.
+            if let log = directory.log(id), log.topicID == .zero,
+                (try? log.logEndOffset) ?? .zero == .zero, !log.isDamaged
+            {
+                try directory.deleteLog(id)
+            }
             if directory.log(id) != nil { continue }
             new.append(
                 LogDirectory.NewLog(
