@@ -146,7 +146,11 @@ package final class ArchiveReader: Sendable {
     /// Deletes the partition's objects that neither `base` nor any later head needs. Gives their number.
     ///
     /// An append adds only objects of its own version, so it is safe beside any upload.
-    package func sweep(base: PartitionArchive, then: @escaping ArchiveCompletion<Int>) {
+    ///
+    /// - Parameter spared: no object up to this version is deleted.
+    package func sweep(
+        base: PartitionArchive, above spared: Int64? = nil, then: @escaping ArchiveCompletion<Int>
+    ) {
         neededObjects(of: base) { [store] result in
             switch result {
             case .failure(let error): then(.failure(error))
@@ -156,7 +160,8 @@ package final class ArchiveReader: Sendable {
             case .success(let needed):
                 let isGarbage: @Sendable (String) -> Bool = { key in
                     guard let name = base.keys.object(ofKey: key)?.name else { return false }
-                    return name.version <= base.head.version && !needed.contains(name)
+                    return name.version <= base.head.version && name.version > spared ?? .min
+                        && !needed.contains(name)
                 }
                 store.delete(prefix: base.prefix, where: isGarbage) {
                     then($0.mapError { .store($0) })
