@@ -34,7 +34,9 @@ struct StoreRecoveryTests {
     private func objects(_ ending: String, of store: LogStore) throws -> [String] {
         let log = try store.topic("t").partition(0).core.log
         let prefix = try #require(store.archiver?.archive.entry(of: log)).archive.prefix
-        return try scene.objects.keys(prefix).filter { $0.hasSuffix(ending) }.map { "/bucket/" + $0 }
+        return try scene.objects.keys(prefix).filter { $0.hasSuffix(ending) }.map {
+            "/bucket/" + $0
+        }
     }
 
     private func passDelays(_ store: LogStore) throws {
@@ -132,7 +134,8 @@ struct StoreRecoveryTests {
         let lost = try #require(losses.first).offsets
         let restored = try scene.open("/new", scene.settings())
         try fill(restored, 1)
-        #expect(try losses.count == 1 && offsets(restored) == evens(7).filter { !lost.contains($0) })
+        #expect(
+            try losses.count == 1 && offsets(restored) == evens(7).filter { !lost.contains($0) })
         #expect(failure(restored.archiveNow).contains("takeOverArchive"))
     }
 

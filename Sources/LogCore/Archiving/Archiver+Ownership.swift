@@ -114,7 +114,8 @@ extension Archiver {
         guard let last = try repair.lostRecords().last(where: { $0.offsets.overlaps(evicted) })
         else { return }
         let end = min(last.offsets.upperBound, evicted.upperBound)
-        let remedy = mayRestore ? "get the store from there with LogStore.restore" : "copy the archive there"
+        let remedy =
+            mayRestore ? "get the store from there with LogStore.restore" : "copy the archive there"
         throw connection.refusal(
             start + "\(connection.location) does not have all of them: \(remedy), or give them up "
                 + "with deleteRecords(before: \(end))")

@@ -99,7 +99,9 @@ extension Archiver {
         let isGarbage: @Sendable (String) -> Bool = {
             !self.connection.isStopped && keys.object(ofKey: $0) != nil
         }
-        let dropped = try connection.request { $0.reduce(prefix: keys.logs, into: [], add, then: $1) }
+        let dropped = try connection.request {
+            $0.reduce(prefix: keys.logs, into: [], add, then: $1)
+        }
         for id in dropped.sorted() {
             _ = try connection.request {
                 $0.delete(prefix: keys.prefix(archive: id), where: isGarbage, then: $1)

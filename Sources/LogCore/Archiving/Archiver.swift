@@ -185,10 +185,12 @@ final class Archiver: Sendable {
         return name
     }
 
-    func deleteCatalogs(_ listed: CatalogListing, except newest: CatalogName) throws(LogStoreError) {
+    func deleteCatalogs(_ listed: CatalogListing, except newest: CatalogName) throws(LogStoreError)
+    {
         let base = archive.ledger.base?.name
         for object in listed.objects
-        where object.name.number < newest.number && object.name != base && object.role != .replaced {
+        where object.name.number < newest.number && object.name != base && object.role != .replaced
+        {
             try connection.request { $0.delete(object.key, then: $1) }
         }
     }

@@ -143,7 +143,8 @@ final class StoreOperator {
         let disk = SimulatedDisk(DiskState(), clock: round.clock)
         var options = RestoreOptions()
         options.isDrill = true
-        try LogStore.restore(from: settings, to: "/drill", options: options, world: round.world(disk))
+        try LogStore.restore(
+            from: settings, to: "/drill", options: options, world: round.world(disk))
         let (keys, copy) = (objects.keys, try round.open("/drill", on: disk, settings))
         let (found, expected) = (try round.moment(of: copy), try round.moment(of: round.opened()))
         try require(found["events-0"] == expected["events-0"], "a drill gives \(found)")
