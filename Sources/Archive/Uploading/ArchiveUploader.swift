@@ -5,7 +5,7 @@ package import ApusRecordFormat
 
 /// What the uploaders of a process share: the store, the memory for pieces, and the rate.
 package final class ArchiveUploads: Sendable {
-    let reader: ArchiveReader
+    package let reader: ArchiveReader
     let transfers: Transfers
     /// Two pieces of this size are in memory at most: one is cut while the other is sent.
     let fullPieceBytes: Int

@@ -2,6 +2,7 @@ internal import ApusArchive
 internal import ApusLogEngine
 internal import ApusObjectStorage
 internal import ApusPrimitives
+internal import ApusRecordFormat
 
 /// Deletes the objects that had become garbage by the base catalog, once that is older than the delay. The
 /// newest catalog is then the next base. Passes go on during most of it.
