@@ -102,6 +102,17 @@ extension BrokerTrouble {
             finding(
                 .problem, "unmounted",
                 "\(place) has lost its files; stop the broker and mount its disk")
+        case .damagedJournal:
+            finding(
+                .problem, "damaged journal",
+                "broker \(broker) found its journal damaged, so acknowledged records may be lost. It "
+                    + "keeps the journal in \(name); read that with apus log dump, then remove it")
+        case .droppedJournal:
+            finding(
+                .warning, "dropped journal",
+                "the logs of broker \(broker) lack records of its journal, which it keeps in \(name); "
+                    + "read that with apus log dump, then remove it")
+        case .refusedLog: finding(.problem, "name in use", "on broker \(broker), \(name)")
         case .newDirectory:
             finding(
                 .warning, "new directory",

@@ -28,6 +28,9 @@ struct TroubleReport: Sendable {
             let path = directory.path
             if directory.refusesWrites { found.append(BrokerTrouble(.refusedWrites, path)) }
             if directory.failsReads { found.append(BrokerTrouble(.failedReads, path)) }
+            found += directory.keptJournals.map {
+                BrokerTrouble($0.reason == .damaged ? .damagedJournal : .droppedJournal, $0.path)
+            }
             do throws(FileError) {
                 if try storage.world.files.attributes(path + "/meta.properties") == nil {
                     found.append(BrokerTrouble(.vanishedDirectory, path))
@@ -53,7 +56,21 @@ struct TroubleReport: Sendable {
             }
         }
         return troubles(.incompleteReplica, incomplete) + troubles(.lostRecords, lost)
-            + troubles(.underMinimum, underMinimum)
+            + troubles(.underMinimum, underMinimum) + refusedLogs(view)
+    }
+
+    /// Replicas that have no log, because creating it would replace other files. One for each topic.
+    private func refusedLogs(_ view: ClusterView) -> [BrokerTrouble] {
+        var refused: [(topic: String, error: LogError)] = []
+        for (id, problem) in view.replicas.problems.sorted(by: { $0.key < $1.key })
+        where id.topic != refused.last?.topic {
+            guard case .log(let error) = problem else { continue }
+            switch error {
+            case .differsOnlyInCase, .unusableDirectory: refused.append((id.topic, error))
+            default: break
+            }
+        }
+        return refused.prefix(Self.limit).map { BrokerTrouble(.refusedLog, "\($0.error)") }
     }
 
     private func troubles(_ kind: BrokerTrouble.Kind, _ ids: [TopicPartition]) -> [BrokerTrouble] {

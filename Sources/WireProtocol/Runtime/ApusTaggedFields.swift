@@ -115,6 +115,10 @@ package struct BrokerTrouble: Sendable, Equatable {
         case incompleteReplica, lostRecords, underMinimum
         // The name is a log directory.
         case refusedWrites, failedReads, vanishedDirectory, newDirectory
+        // The name is the directory in which a start has kept a journal.
+        case damagedJournal, droppedJournal
+        /// The name says which log cannot be created, and why.
+        case refusedLog
         /// The name is a listener, and the number the seconds that its certificate has left.
         case expiringCertificate
         /// The name says what has stood still, and the number for how many seconds.
