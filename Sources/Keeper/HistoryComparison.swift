@@ -16,6 +16,8 @@ final class HistoryComparison {
         /// The partitions in which only the other cluster has some records.
         var onlyTheirs: [String] = []
         var onlyOurs: [String] = []
+        /// The partitions in which the other cluster has deleted records that this one has.
+        var deletedByThem: [String] = []
         /// Why some partition could not be compared.
         var doubt: String?
     }
@@ -39,7 +41,7 @@ final class HistoryComparison {
         let lastOffsets = theirs.map { ($0.key, $0.archive.head.end.advanced(by: -1)) }
         let offsets = Dictionary(lastOffsets) { first, _ in first }
         LogSurvey.run(tiered, identifying: offsets, in: context.cluster, scope) { [self] logs in
-            for key in tiered { noteLength(of: key, logs[key]) }
+            for key in tiered { noteOwnRecords(in: key, logs[key]) }
             scope.forEach(theirs, width: 4) { [self] one, finish in
                 compare(one, logs[one.key], finish)
             } then: { [self] refusal in
@@ -51,13 +53,16 @@ final class HistoryComparison {
         }
     }
 
-    private func noteLength(of key: PartitionKey, _ log: DescribedLog?) {
-        guard let topic = image.topic(key.topic), let archive = topic.archive,
-            other.droppedArchives[archive.id] == nil
-        else { return }
-        let end = max(log?.end ?? .zero, archive.head(of: key.index)?.nextOffset ?? .zero)
-        if end > other.topic(key.topic)?.archive?.head(of: key.index)?.nextOffset ?? .zero {
-            outcome.onlyOurs.append("\(topic.name)-\(key.index)")
+    private func noteOwnRecords(in key: PartitionKey, _ log: DescribedLog?) {
+        guard let topic = image.topic(key.topic), let archive = topic.archive else { return }
+        let (own, name) = (archive.head(of: key.index), "\(topic.name)-\(key.index)")
+        let (start, end) = (own?.start ?? .zero, max(log?.end ?? .zero, own?.nextOffset ?? .zero))
+        guard start < end else { return }
+        let same = other.topic(key.topic)?.archive.flatMap { $0.id == archive.id ? $0 : nil }
+        let theirs = same?.head(of: key.index)
+        if end > theirs?.nextOffset ?? .zero { outcome.onlyOurs.append(name) }
+        if other.droppedArchives[archive.id] != nil || start < theirs?.start ?? .zero {
+            outcome.deletedByThem.append(name)
         }
     }
 

@@ -207,7 +207,7 @@ final class RestoreSearch {
         }
         if hasNewer {
             sentences.append(
-                "newer catalogs, and the records that only they have, are deleted after "
+                "newer catalogs, and the later records of these topics, are deleted after "
                     + "remote.storage.delete.delay.ms")
         }
         return sentences + [

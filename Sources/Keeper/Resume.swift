@@ -69,9 +69,14 @@ final class Resume {
     }
 
     private func refuse(_ found: HistoryComparison.Outcome, _ folder: String) {
-        let lack =
+        var lack =
             "The bucket has records of \(found.onlyTheirs.shortList) that this cluster lacks, and a "
             + "resume would delete them."
+        if !found.deletedByThem.isEmpty {
+            lack +=
+                " Its newest catalog has deleted records of \(found.deletedByThem.shortList) that this "
+                + "cluster has. A restore loses those, so save them with apus backup first."
+        }
         let restore =
             "stop its brokers, keep their log directories, start them on empty ones, and run apus "
             + "archive restore --folder \(folder) --execute"
@@ -79,13 +84,13 @@ final class Resume {
         guard !found.onlyOurs.isEmpty else {
             let message =
                 "\(lack) If another cluster uses the folder, go on with that one. Otherwise this one "
-                + "runs on older disks: \(restore). That brings back all but the \(backup). To give "
+                + "runs on older disks: \(restore). That leaves out \(backup). To give "
                 + "the bucket's records up instead, add \(Self.discarding)."
             return done(.init(Refusal(.policyViolation, message), advice: .restoreOnEmptyDisks))
         }
         let message =
             "\(lack) This cluster also has records of \(found.onlyOurs.shortList) that the bucket "
-            + "lacks, so you have to choose. If it runs on older disks, save its new records and its "
+            + "lacks, so you have to choose. If it runs on older disks, save those records and its "
             + "untiered topics with apus backup, \(restore). If the other cluster was only a copy or "
             + "a trial, add \(Self.discarding)."
         done(.init(Refusal(.policyViolation, message), advice: .chooseHistory))

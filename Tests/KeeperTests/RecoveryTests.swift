@@ -101,6 +101,38 @@ struct RecoveryTests {
         try await expect("consume t --format %s,", at: empty, says: "a,b,c,")
     }
 
+    @Test("a refused resume names a topic that only the older disk still has")
+    func undoneDeletion() async throws {
+        let (disk, copy) = (bucket.directory + "/disk", bucket.directory + "/copy")
+        var broker = try bucket.broker("log.dirs=\(disk)")
+        try await archive("a", in: "precious", at: broker)
+        broker.stop()
+        try FileManager.default.copyItem(atPath: disk, toPath: copy)
+        broker = try bucket.broker("log.dirs=\(disk)")
+        try await expect("topic delete precious --execute", at: broker)
+        try await archive("b", in: "t", at: broker)
+        broker.stop()
+        broker = try bucket.broker("log.dirs=\(copy)")
+        try await wait(for: "archive status", at: broker, toSay: "halted")
+        try await expect(
+            "archive resume", at: broker, .failed, says: "has deleted records of precious-0",
+            "you have to choose")
+    }
+
+    @Test("a damaged footer of the last piece is in the plan, and does not stop the restore")
+    func damagedFooter() async throws {
+        let old = try bucket.broker()
+        try await archive("a", "b", in: "t", at: old)
+        old.stop()
+        let piece = URL(fileURLWithPath: bucket.objects(".piece")[1])
+        var bytes = try Data(contentsOf: piece)
+        bytes[bytes.count - 1] ^= 1
+        try bytes.write(to: piece)
+        try await expect(
+            "archive restore --execute", at: empty, says: "t-0", "damaged", "is restored")
+        try await expect("archive restore --keep-expired", at: empty, says: "changes nothing")
+    }
+
     @Test("a cluster that has all of the other's records is resumed")
     func resume() async throws {
         let old = try bucket.broker()

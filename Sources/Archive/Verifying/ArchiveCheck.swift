@@ -117,7 +117,10 @@ package struct ArchiveCheck: Sendable {
                 return then(.failure(.damaged(key: key, reason: damage)))
             }
             let size = findings.withLock { $0.listed[piece.name]?.size }
-            if size == piece.producerRange.upperBound { return then(.success(())) }
+            // No leader can start without the last piece's footer, so that is always read.
+            if size == piece.producerRange.upperBound, piece.end < archive.head.end {
+                return then(.success(()))
+            }
         }
         direct.footer(
             of: piece,

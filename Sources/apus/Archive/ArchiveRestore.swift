@@ -78,6 +78,7 @@ struct ArchiveRestore: ClusterCommand {
                 session.note(warning)
             }
         }
+        if plan.state != "restoring" { noteLateOptions(session) }
         if session.usesJSON {
             var object = JSONObject(session.output)
             object.add("folder", plan.folder)
@@ -91,6 +92,19 @@ struct ArchiveRestore: ClusterCommand {
                 line: "the cluster \(verb) restored from folder \(plan.folder)\(kind)")
         }
         return .success
+    }
+
+    private func noteLateOptions(_ session: ClusterSession) {
+        if request.keepsExpired {
+            session.note(
+                "--keep-expired changes nothing after a restore; if the restore ran without it, run "
+                    + "apus config set --topic NAME retention.ms=-1 at once")
+        }
+        if request.keepsOffsets {
+            session.note(
+                "--keep-offsets changes nothing after a restore; apus group reset-offsets moves a group"
+            )
+        }
     }
 
     private func list(_ response: ManageArchiveResponse, _ session: ClusterSession) {
