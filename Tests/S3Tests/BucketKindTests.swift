@@ -7,7 +7,7 @@ import Testing
 
 /// Host names are only computed, or told to a proxy on loopback that goes no further.
 @Suite("Encryption, virtual hosts, FIPS and IPv6") struct BucketKindTests {
-    private static let key = ["AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "s"]
+    private static let key = ["AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "hush"]
 
     private func store(_ url: String, by server: MockServer, _ variables: [String: String] = [:])
         throws -> S3Store
