@@ -9,9 +9,11 @@ struct ReplayTests {
     /// An archive of batches of 100 kB.
     private func archived(batches: Int, cacheBytes: Int) throws -> Leader {
         let scene = Scene()
+        var configuration = LogConfiguration()
+        configuration.segmentBytes = 4 << 20
         let log = try LogDirectory.open("/logs", world: scene.world).createLog(
             TopicPartition(topic: "t", partition: PartitionIndex(0)),
-            topicID: .random(scene.world.random), configuration: LogConfiguration())
+            topicID: .random(scene.world.random), configuration: configuration)
         let leader = try Leader(scene, log: log, sizes: ArchiveSizes(), cacheBytes: cacheBytes)
         var value = ByteWriter()
         var builder = RecordBatchBuilder()
