@@ -26,7 +26,7 @@ struct OperatorStoryTests {
         let stories = (1...40).map { OperatorStory(seed: $0) }
         let plain: [OperatorStory] = [
             .oldDisks, .oldDisk, .deletedTopics, .forgottenRetention, .job, .deletedBucket,
-            .emptiedBucket,
+            .emptiedBucket, .mistake, .drill,
         ]
         #expect(plain.allSatisfy(stories.prefix(20).contains))
         for object in OperatorStory.Object.allCases {

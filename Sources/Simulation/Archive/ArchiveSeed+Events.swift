@@ -135,15 +135,19 @@ extension ArchiveSeed {
             return scene.judge.accuse("the restore has written no catalog")
         }
         guard let kept = source.groups.first?.offsets else { return }
-        let (found, image) = (try committedOffsets(), try? source.image())
+        let image = try? source.image()
         for one in kept {
             let index = Int(one.partition.rawValue)
-            let end = ledger.head(of: index, in: image)?.nextOffset ?? .zero
-            if !ledger.partitions[index].commits.contains(one.offset.rawValue) {
+            let head = ledger.head(of: index, in: image)
+            // It stands in for an offset that is ahead of the archives.
+            let isRewound = one.offset == .zero && one.metadata.isEmpty
+            if !isRewound, !ledger.partitions[index].commits.contains(one.offset.rawValue) {
                 ledger.accuse(
                     index, "a catalog has offset \(one.offset), which the group never committed")
             }
-            let expected = min(one.offset, end).rawValue
+            let found = try committedOffsets(metadata: isRewound ? "" : "note")
+            let expected = min(max(one.offset, head?.start ?? .zero), head?.nextOffset ?? .zero)
+                .rawValue
             if found[index] != expected, flushes || !isLossy {
                 ledger.accuse(
                     index, "the group is restored at offset \(found[index] ?? -1), not \(expected)")
@@ -151,8 +155,8 @@ extension ArchiveSeed {
         }
     }
 
-    /// The group's offsets, by partition.
-    func committedOffsets() throws(Violation) -> [Int: Int64] {
+    /// The group's offsets that have this metadata, by partition.
+    func committedOffsets(metadata: String = "note") throws(Violation) -> [Int: Int64] {
         guard scene.nodes.coordinator(of: ArchiveProbe.group) != nil else { return [:] }
         var request = OffsetFetchRequest()
         (request.groupId, request.topics) = (ArchiveProbe.group, nil)
@@ -161,7 +165,7 @@ extension ArchiveSeed {
         } until: {
             $0.errorCode == 0
         }
-        let parts = response.topics.flatMap(\.partitions).filter { $0.metadata == "note" }
+        let parts = response.topics.flatMap(\.partitions).filter { $0.metadata == metadata }
         return Dictionary(parts.map { (Int($0.partitionIndex), $0.committedOffset) }) { first, _ in
             first
         }

@@ -8,18 +8,21 @@ internal import ApusWireProtocol
 ///
 /// Each call drives the scene until it is done. As the manual says, a command that fails is run again.
 final class ArchiveOperator {
-    private unowned let seed: ArchiveSeed
+    unowned let seed: ArchiveSeed
     /// Every sentence since the last accident.
     private(set) var heard: [String] = []
     /// Gets the plan of each restore that has finished.
     var whenRestored: (ManageArchiveResponse) -> Void = { _ in }
+
+    /// Why a verification has last failed.
+    var lastObstacle = ""
 
     /// The operator gives up on an advice after following it this often.
     private static let attemptLimit = 4
 
     init(of seed: ArchiveSeed) { self.seed = seed }
 
-    private var scene: ClusterScene { seed.scene }
+    var scene: ClusterScene { seed.scene }
 
     func forget() { heard = [] }
 
@@ -56,7 +59,7 @@ final class ArchiveOperator {
         }
     }
 
-    private func hear(_ sentences: [String]) -> [String] {
+    @discardableResult func hear(_ sentences: [String]) -> [String] {
         for sentence in sentences where !heard.contains(sentence) {
             scene.trace?(.info, "the operator reads: \(sentence)")
             heard.append(sentence)
@@ -66,33 +69,43 @@ final class ArchiveOperator {
 
     // MARK: Obeying
 
-    /// Takes the first steps, and then follows advice until there is none, or none that is new.
-    /// What a command advises comes before the steps that were waiting, and a refused one is tried again after it.
+    /// Takes the first steps, and then follows advice until there is none that is still worth a try.
+    /// What a command advises comes before the steps that are waiting.
     func attend(beginningWith first: [Advice] = []) throws(Violation) {
         var (waiting, attempts) = (first, [Advice: Int]())
         while true {
-            if waiting.isEmpty { waiting = try complaints().flatMap(Advice.all) }
-            waiting.removeAll { attempts[$0, default: 0] >= Self.attemptLimit }
+            let isOpen = { [attempts] (one: Advice) in attempts[one, default: 0] < Self.attemptLimit
+            }
+            waiting = waiting.filter(isOpen)
+            if waiting.isEmpty {
+                waiting = Array(try complaints().flatMap(Advice.all).filter(isOpen).prefix(1))
+            }
             guard let advice = waiting.first else { return }
             attempts[advice, default: 0] += 1
             scene.trace?(.info, "the operator follows: \(advice)")
-            let response = try follow(advice)
-            let next = response.sentences.flatMap(Advice.all).filter { $0 != advice }
-            waiting = next + (next == [.deleteTopics] ? [advice] : [])
+            let next = try follow(advice).filter { $0 != advice }
+            waiting = next + waiting.dropFirst(next.last?.isPreparation == true ? 0 : 1)
             try scene.pass(milliseconds: 300)
         }
     }
 
-    private func follow(_ advice: Advice) throws(Violation) -> ManageArchiveResponse {
+    /// Returns what the step advises in turn.
+    private func follow(_ advice: Advice) throws(Violation) -> [Advice] {
         switch advice {
-        case .resume: return try run(ManageArchiveRequest(.resume))
-        case .restore(let folder): return try restore(folder)
+        case .resume: return try run(ManageArchiveRequest(.resume)).advised
+        case .restore(let folder, let catalog): return try restore(folder, catalog: catalog).advised
+        case .verify(let topic): return try verify(topic, skipsLost: false)
+        case .skipLost(let topic): return try verify(topic, skipsLost: true)
+        case .recreate: return try recreate()
         case .deleteTopics: try deleteTopics()
+        case .useEmptyDisks:
+            scene.replaceDisks(with: seed.newDisks())
+            try seed.startNodes()
         case .createBucket: seed.check.bucket.exists = true
         case .unknown(let word):
             throw Violation("a message advises apus archive \(word), which the operator lacks")
         }
-        return ManageArchiveResponse()
+        return []
     }
 
     /// Repeats the request until it succeeds, or its refusal advises something else.
@@ -100,17 +113,18 @@ final class ArchiveOperator {
         let response = try seed.insist(on: request, version: 0) {
             BrokerID(1)
         } until: {
-            $0.errorCode == 0
-                || $0.errorCode != ErrorCode.kafkaStorageError.rawValue
-                    && !Advice.all(in: $0.errorMessage ?? "").isEmpty
+            $0.errorCode == 0 || !$0.advised.isEmpty
         }
-        _ = hear(response.sentences)
+        hear(response.sentences)
         return response
     }
 
-    private func restore(_ folder: String?) throws(Violation) -> ManageArchiveResponse {
+    @discardableResult
+    func restore(_ folder: String?, catalog: Int64? = nil, isDrill: Bool = false) throws(Violation)
+        -> ManageArchiveResponse
+    {
         var request = ManageArchiveRequest(.planRestore)
-        request.folder = folder
+        (request.folder, request.catalogNumber, request.isDrill) = (folder, catalog ?? -1, isDrill)
         let plan = try run(request)
         guard plan.errorCode == 0, plan.state == "restoring" else { return plan }
         (request.command, request.folder) = (ArchiveCommand.restore.rawValue, plan.folder)
@@ -119,10 +133,22 @@ final class ArchiveOperator {
         return response
     }
 
-    private func deleteTopics() throws(Violation) {
+    /// The number of the last catalog before that time, as `apus archive restore --list` shows it.
+    func catalog(before time: Timestamp, in folder: String) throws(Violation) -> Int64? {
+        var request = ManageArchiveRequest(.listCatalogs)
+        request.folder = folder
+        return try run(request).catalogs.last { $0.timeMs < time.rawValue }?.number
+    }
+
+    /// Those of the clients, by name.
+    func topics() throws(Violation) -> [MetadataResponse.MetadataResponseTopic] {
         let request = MetadataRequest.with { $0.topics = nil }
         let listed = try seed.insist(on: request, version: 12) { _ in true }
-        for topic in listed.topics where !topic.isInternal { try seed.deleteTopic(topic.topicId) }
+        return listed.topics.filter { !$0.isInternal }.sorted { $0.name ?? "" < $1.name ?? "" }
+    }
+
+    func deleteTopics() throws(Violation) {
+        for topic in try topics() { try seed.deleteTopic(topic.topicId) }
     }
 
     /// The name of the cluster's folder, as `apus archive status` shows it.
@@ -147,10 +173,11 @@ final class ArchiveOperator {
 extension ManageArchiveRequest {
     init(_ command: ArchiveCommand) {
         self.init()
-        (self.command, timeoutMs) = (command.rawValue, 2000)
+        (self.command, timeoutMs, isPolling) = (command.rawValue, 2000, true)
     }
 }
 
 extension ManageArchiveResponse {
     fileprivate var sentences: [String] { (errorMessage.map { [$0] } ?? []) + warnings }
+    fileprivate var advised: [Advice] { sentences.flatMap(Advice.all) }
 }

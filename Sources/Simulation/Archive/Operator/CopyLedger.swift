@@ -36,8 +36,6 @@ final class CopyLedger {
         (self.check, self.scene) = (check, scene)
     }
 
-    var hasLosses: Bool { logs.contains { !$0.withoutCopy.isEmpty } }
-
     func acknowledged(_ batches: [StoredLog.Batch], in place: Int) {
         guard let first = batches.first else { return }
         truncate(place, to: first.start, "a new record takes the place of")
@@ -66,9 +64,9 @@ final class CopyLedger {
     ///
     /// - Parameter folder: the cluster's until then.
     func countCopies(in folder: String) {
-        var copies: Set<String> = check.soundCatalogs(in: folder).last?.needed ?? []
-        copies = copies.filter { $0.hasSuffix(".piece") && check.isSound($0) }
-        let image = try? check.soundCatalogs(in: folder).last?.catalog.image()
+        let newest = check.soundCatalogs(in: folder).last
+        let copies = (newest?.needed ?? []).filter { $0.hasSuffix(".piece") && check.isSound($0) }
+        let image = try? newest?.catalog.image()
         for (place, log) in logs.enumerated() {
             var sound = Set(scene.nodes.flatMap { StoredLog(of: log.name, on: $0.content).batches })
             let prefix = log.head(in: image).map {

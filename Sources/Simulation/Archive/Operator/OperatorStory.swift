@@ -14,8 +14,12 @@ package enum OperatorStory: Sendable, Equatable {
     case oldDisks
     /// One node does.
     case oldDisk
-    /// After `oldDisks`, the operator asks for a restore, and deletes the topics that stand in its way.
+    /// After `oldDisks`, the operator deletes the topics, and restores them in the same cluster.
     case deletedTopics
+    /// The operator deletes the topics by mistake, and restores them from an earlier catalog.
+    case mistake
+    /// While the cluster is off, another one holds a drill with its folder.
+    case drill
     /// The cluster is restored on brokers whose files lack the retention of the lost ones.
     case forgottenRetention
     /// The cluster is lost while a job's latest output waits for its upload.
@@ -34,7 +38,7 @@ package enum OperatorStory: Sendable, Equatable {
     package init(seed: UInt64) {
         let plain: [Self] = [
             .oldDisks, .deletedTopics, .forgottenRetention, .job, .deletedBucket, .emptiedBucket,
-            .oldDisk,
+            .oldDisk, .mistake, .drill,
         ]
         let count = UInt64(plain.count + 2 * Object.allCases.count)
         let (turn, place) = (seed &- 1).quotientAndRemainder(dividingBy: count)

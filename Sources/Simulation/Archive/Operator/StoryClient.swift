@@ -30,7 +30,8 @@ struct StoryClient {
         }
         var written: [StoredLog.Batch] = []
         while let next = written.last?.end ?? offsets.first, next <= offsets.last ?? 0 {
-            written += try read(log, from: next, "acknowledged records are read")
+            written += try read(log, from: next, "acknowledged records are read").map(
+                StoredLog.Batch.init)
         }
         return written
     }
@@ -66,49 +67,46 @@ struct StoryClient {
 
     /// Fetches until it gets some batches.
     func read(_ log: CopyLedger.Log, from offset: Int64, _ what: String) throws(Violation)
-        -> [StoredLog.Batch]
+        -> [RecordBatch]
     {
-        var batches: [StoredLog.Batch] = []
+        var batches: [RecordBatch] = []
         try seed.persist("\(log.name): \(what), from offset \(offset)") { () throws(Violation) in
-            let data = try fetch(log, from: offset)
+            guard let data = try fetch(log, from: offset) else { return false }
             try require(
-                data?.errorCode != ErrorCode.offsetOutOfRange.rawValue,
+                data.errorCode != ErrorCode.offsetOutOfRange.rawValue,
                 "\(log.name): offset \(offset) is out of range, where \(what)")
-            batches = data?.batches ?? []
+            guard data.errorCode == 0, case .bytes(let bytes)? = data.records else { return false }
+            var rest = RecordBatches(bytes)
+            while let batch = try? rest.next() { batches.append(batch) }
             return !batches.isEmpty
         }
         return batches
     }
 
-    /// Requires that every batch is read as it was written, unless it has no sound copy and the operator
-    /// has been told of a loss in its partition. No other bytes may be served in its place.
+    /// Reads the log as a consumer does, and requires every batch as it was written. It may be passed over only
+    /// if it has no sound copy, and the operator has been told of a loss in its partition.
     func readAll(_ log: CopyLedger.Log, heard: [String]) throws(Violation) {
-        let isReported = heard.contains { $0.contains(log.name) }
-        var served: [Int64: StoredLog.Batch] = [:]
-        var isInHole = false
-        for batch in log.batches {
-            let (offset, hasCopy) = (max(batch.start, log.start), !log.withoutCopy.contains(batch))
-            let isExcused = !hasCopy && isReported
-            let what =
-                hasCopy ? "records with a sound copy are read" : "a loss is read or reported"
-            if served[batch.start] == nil, !(isExcused && isInHole) {
-                let found =
-                    isExcused
-                    ? try fetch(log, from: offset)?.batches ?? []
-                    : try read(log, from: offset, what)
-                for one in found { served[one.start] = one }
+        var (served, position): (Set<StoredLog.Batch>, Int64) = ([], log.start)
+        let known = Set(log.batches)
+        while position < log.end {
+            for batch in try read(log, from: position, "everything is read") {
+                let found = StoredLog.Batch(batch)
+                let isForeign = !known.contains(found) && batch.header.recordCount > 0
+                try require(
+                    !isForeign
+                        || !log.batches.contains { $0.start < found.end && found.start < $0.end },
+                    "\(log.name): \(found.text) are not what was written")
+                try require(found.end > position, "\(log.name): a fetch goes back to \(found.text)")
+                served.insert(found)
+                position = found.end
             }
-            isInHole = served[batch.start] == nil
-            try require(
-                served[batch.start].map { $0 == batch } ?? isExcused,
-                "\(log.name): \(batch.text) are skipped or changed, where \(what)")
         }
-    }
-}
-
-extension FetchResponse.PartitionData {
-    fileprivate var batches: [StoredLog.Batch] {
-        guard errorCode == 0, case .bytes(let bytes)? = records else { return [] }
-        return StoredLog.Batch.all(in: bytes)
+        let isReported = heard.contains { $0.contains(log.name) }
+        for batch in log.batches where !served.contains(batch) {
+            try require(
+                log.withoutCopy.contains(batch),
+                "\(log.name): \(batch.text) are lost, and had a sound copy")
+            try require(isReported, "\(log.name): \(batch.text) are lost without a word")
+        }
     }
 }

@@ -19,7 +19,8 @@ struct StoryJob {
     /// Processes the batch at its committed position, and returns the next position.
     @discardableResult
     func step() throws(Violation) -> Int64 {
-        let batch = try client.read(input, from: position(), "the job reads its input")[0]
+        let batch = StoredLog.Batch(
+            try client.read(input, from: position(), "the job reads its input")[0])
         let producer = isTransactional ? try identify() : .none
         let mark = TransactionMark(
             .init(client: 0, number: 0), index: 0, source: .init(partition: 0, offset: batch.start))

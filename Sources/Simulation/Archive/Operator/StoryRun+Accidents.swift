@@ -16,7 +16,9 @@ extension StoryRun {
             try attend()
         case .deletedTopics:
             try putBackDisks(of: scene.nodes)
-            try attend(beginningWith: [.restore(folder: try person.folder())])
+            try attend(beginningWith: [.deleteTopics, .restore(folder: try person.folder())])
+        case .mistake: try deleteByMistake()
+        case .drill: try holdDrill()
         case .forgottenRetention:
             for node in scene.nodes {
                 try node.removeSetting("log.retention.ms", among: scene.nodes.map(\.host))
@@ -30,11 +32,12 @@ extension StoryRun {
             try inflict(harm, on: object)
             noteAccident()
             try scene.pass(milliseconds: Int64(seed.random.below(2000)))
-            try attend()
+            try attend(beginningWith: [.verify(topic: nil)])
         case .restore(let object, let harm):
             try prepare(object)
             try inflict(harm, on: object)
             try loseCluster()
+            try attend(beginningWith: [.verify(topic: nil)])
         }
     }
 
@@ -95,6 +98,35 @@ extension StoryRun {
         try require(try job.position() >= settled, "the job repeats work whose output is restored")
     }
 
+    /// The other cluster runs on the same machines. It has to read all, and must leave the bucket as it is.
+    private func holdDrill() throws(Violation) {
+        let own = scene.nodes.map { $0.backUp() }
+        try replaceDisks(with: seed.newDisks())
+        let written = check.writtenKeys
+        try person.restore(folder, isDrill: true)
+        try scene.pass(milliseconds: 3000)
+        for log in ledger.logs { try client.readAll(log, heard: []) }
+        let added = check.writtenKeys.subtracting(written).sorted()
+        try require(added.isEmpty, "a drill writes \(added)")
+        try replaceDisks(with: own)
+    }
+
+    // MARK: Topics
+
+    /// The delete delay is longer meanwhile, as it takes a person some time.
+    private func deleteByMistake() throws(Violation) {
+        let delay = "remote.storage.delete.delay.ms"
+        try person.set(delay, to: "3600000")
+        try write(1)
+        try scene.pass(milliseconds: SimulatedBucket.longestLag)
+        let time = scene.agenda.clock.wall()
+        try person.deleteTopics()
+        try waitForCatalog("lacks the topics") { $0.topics.isEmpty }
+        let catalog = try person.catalog(before: time, in: folder)
+        try attend(beginningWith: [.restore(folder: folder, catalog: catalog)])
+        try person.set(delay, to: nil)
+    }
+
     // MARK: The bucket
 
     /// An eviction that is under way cannot know of an accident.
@@ -114,6 +146,7 @@ extension StoryRun {
         try person.set("local.retention.bytes", to: "1", of: log.topic)
         try scene.pass(milliseconds: 2500)
         try attend()
+        try attend(beginningWith: [.verify(topic: nil)])
     }
 
     /// The keys to choose from, for each archive or for the folder.

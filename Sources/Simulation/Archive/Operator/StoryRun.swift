@@ -15,7 +15,7 @@ internal import ApusWireProtocol
 /// It requires:
 /// - every record with a sound copy is read, and every loss has been reported (`CopyLedger`);
 /// - uploads and catalogs go on after the accident;
-/// - if nothing is lost, the cluster stops complaining.
+/// - a consumer gets past what is lost, and the cluster stops complaining.
 final class StoryRun {
     unowned let seed: ArchiveSeed
     let person: ArchiveOperator
@@ -48,9 +48,8 @@ final class StoryRun {
         try person.set("local.retention.bytes", to: "1", of: ledger.logs[Self.keeping].topic)
         try passDelays()
         for log in ledger.logs { try client.readAll(log, heard: person.heard) }
-        if ledger.hasLosses { return }
         var left: [String] = []
-        try seed.persist("nothing is lost, and the cluster stops saying \(left)") {
+        try seed.persist("the cluster stops saying \(left)") {
             () throws(Violation) in
             left = try person.complaints()
             return left.isEmpty
