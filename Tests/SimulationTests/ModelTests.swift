@@ -23,11 +23,20 @@ struct ModelTests {
 
     @Test(
         "a store reads what it has evicted, and is restored as it was at one moment",
-        arguments: (0..<15).map { (accident: UInt64) in 3 * accident + accident % 3 })
+        arguments: 1...2 as ClosedRange<UInt64>)
     func archive(seed: UInt64) throws {
         let round = StoreArchiveRound(seed: seed)
         try round.run()
         #expect(round.trace.count > StoreArchiveRound.operations)
+    }
+
+    @Test(
+        "an operator who follows a store's advice keeps its records, in each kind of accident",
+        arguments: 0..<15 as Range<UInt64>)
+    func storeOperator(accident: UInt64) throws {
+        let round = StoreArchiveRound(seed: 3 * accident + accident % 3)
+        try round.run(operations: 0)
+        #expect(round.trace.contains { $0.hasPrefix("the accident") })
     }
 
     /// Open transactions and producers that a start forgot, or remembered too long, after

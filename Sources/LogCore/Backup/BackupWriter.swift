@@ -34,6 +34,8 @@ struct BackupWriter {
     /// - Parameter history: nil unless it has the new manifest's run.
     mutating func write(_ snapshot: StoreSnapshot, _ history: BackupHistory?) throws {
         if let history { try put(history.encoded, at: BackupHistory.fileName) }
+        // Like the manifest, it changes with each backup and does not count.
+        summary = (0, 0, 0)
         try createDirectories(named: snapshot.partitions.map(\.name))
         for partition in snapshot.partitions { try write(partition) }
         try put(snapshot.catalog.encoded, at: TopicCatalog.fileName)

@@ -51,13 +51,14 @@ package final class StoreArchiveRound: @unchecked Sendable {
         objects = FlakyObjects(seed: seed, clock: clock)
     }
 
+    /// - Parameter operations: how many come before the operator's accident.
     /// - Throws: the first difference.
-    package func run() throws(Violation) {
+    package func run(operations: Int = StoreArchiveRound.operations) throws(Violation) {
         defer { (store, objects.whenCalled) = (nil, nil) }
         do {
             try open()
             for name in Self.topics { try create(name) }
-            for number in 0..<Self.operations {
+            for number in 0..<operations {
                 try step()
                 try noteMoment()
                 if number % 8 == 7 { try compare(opened()) }
