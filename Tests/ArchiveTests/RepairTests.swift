@@ -19,11 +19,11 @@ import Testing
         return leader
     }
 
-    @Test("each object is named if it is missing or damaged, and is replaced from the log")
+    @Test("an object is named if it is missing or damaged, and is replaced from the log")
     func fromLog() throws {
-        for place in 0..<(try leader().scene.objects.keys().count) {
-            let leader = try leader()
-            let key = try leader.scene.objects.keys()[place]
+        let leader = try leader()
+        for (place, ending) in [".piece", ".page", ".manifest"].flatMap({ [$0, $0] }).enumerated() {
+            let key = try #require(try leader.keys(ending).first)
             if place.isMultiple(of: 2) { try leader.remove(key) } else { try leader.damage(key) }
             #expect(try leader.check(Self.everything).losses.map(\.key) == [key])
             let before = leader.head
@@ -66,6 +66,29 @@ import Testing
         #expect(try leader.offsets() == Array(0..<30))
         try leader.sweep()
         #expect(try Set(leader.keys(".piece")).isDisjoint(with: twins))
+    }
+
+    @Test(
+        "a piece of an abandoned history does not replace a lost manifest's",
+        arguments: [false, true])
+    func abandonedHistory(usesLog: Bool) throws {
+        let leader = try leader()
+        let other = try Leader(leader.scene, log: Leader().log, cacheBytes: 0)
+        for round in 0..<8 { try other.append(3, epoch: Int32(round / 3)) }
+        other.head = leader.head
+        try other.append(3, epoch: 2, time: Timestamp(1))
+        try other.upload()
+        leader.scene.clock.advance(1000)
+        for count in [2, 1] {
+            try leader.append(count, epoch: 2, time: Timestamp(2))
+            try leader.upload()
+        }
+        for key in try leader.keys(".manifest") { try leader.remove(key) }
+        try leader.repair(usesLog: usesLog)
+        let headers = try (24..<27).map {
+            try RecordBatchHeader(reading: leader.read(from: $0).records)
+        }
+        #expect(headers.allSatisfy { $0.maxTimestamp == Timestamp(2) })
     }
 
     @Test("offsets that nothing has fail their reads, and come back with their piece")

@@ -63,6 +63,27 @@ import Testing
         }
     }
 
+    @Test("a replica that comes back uploads its last copy before it installs the archive")
+    func returningReplica() async throws {
+        try await TieredCluster.run(nodes: 2) { cluster in
+            try await cluster.create("t", ["local.retention.bytes": "-1"], on: [1, 2])
+            try await cluster.archive(0..<20)
+            let (early, end) = (cluster.objects(".piece"), Offset(20))
+            await cluster.stop(2)
+            // No piece that is evicted is replaced by a longer one.
+            try await cluster.set(["local.retention.bytes": "0"], of: "t")
+            try await cluster.evict("t")
+            try await cluster.archive(20..<30)
+            try await cluster.evict("t")
+            try cluster.removeObjects(early)
+            try await cluster.start(2)
+            try await cluster.eventually("it has installed") {
+                try cluster.log(of: "t", on: 2).logEndOffset > end
+            }
+            #expect(try await cluster.readEventually() == Array(0..<30))
+        }
+    }
+
     @Test("an emptied directory is filled again when the operator says so")
     func recreated() async throws {
         try await TieredCluster.run { cluster in

@@ -17,6 +17,9 @@ package struct ArchiveLoss: Sendable, Equatable, CustomStringConvertible {
     /// false for a manifest or a page.
     package var isPiece: Bool { entry?.isPiece == true }
 
+    /// Whether it is a piece whose entry is known.
+    var isNamedPiece: Bool { isPiece && key != nil }
+
     package var description: String {
         let last = offsets.upperBound.advanced(by: -1)
         let place = "offsets \(offsets.lowerBound) to \(last)"

@@ -10,7 +10,7 @@ package import ApusRecordFormat
 package struct ArchiveRepair: Sendable {
     /// Lost offsets within this range are given up: readers then pass them as if they had been compacted away.
     package var skipped = Offset.zero..<Offset.zero
-    /// Nothing is repaired unless the log continues the archive.
+    /// Nothing is repaired unless the log is known to agree with the archive.
     package var needsLog = false
     /// The repair fails with `busy` once this is false.
     package var isWanted: @Sendable () -> Bool = { true }
@@ -22,15 +22,13 @@ package struct ArchiveRepair: Sendable {
 
     /// What a repair can draw on.
     private struct Sources: Sendable {
-        /// The log has every record from here to the head's end.
-        var localStart = Offset(.max)
+        /// The log has all of the archive's records in this range; nil if it is of no use.
+        var local: Range<Offset>?
         /// The manifest's, or else those that the log knows.
         var epochs: [LeaderEpochs.Entry] = []
         var runs: [SoundRun] = []
         /// Those of the stray pieces' last batches.
         var seenEpochs: [LeaderEpochs.Entry] = []
-
-        var hasLog: Bool { localStart < Offset(.max) }
     }
 
     private var head: ArchiveHead { findings.archive.head }
@@ -38,7 +36,7 @@ package struct ArchiveRepair: Sendable {
 
     /// - Parameters:
     ///   - findings: of `ArchiveCheck.run`.
-    ///   - log: is used only if it continues the archive.
+    ///   - log: is used only as far as its leader epochs are the archive's.
     package init(_ findings: ArchiveFindings, log: Log?, topic: String, _ uploads: ArchiveUploads) {
         self.findings = findings
         self.log = log
@@ -58,15 +56,15 @@ package struct ArchiveRepair: Sendable {
 
     private func plan(from sources: Sources) -> RepairPlan {
         RepairPlan(
-            findings, runs: sources.runs, localStart: sources.localStart,
+            findings, runs: sources.runs, local: sources.local ?? .zero..<Offset.zero,
             skipped: skipped)
     }
 
     private func write(from sources: Sources, then: @escaping ArchiveCompletion<ArchiveHead?>) {
         let plan = plan(from: sources)
-        guard plan.isChange, !needsLog || sources.hasLog else { return then(.success(nil)) }
+        guard plan.isChange, !needsLog || sources.local != nil else { return then(.success(nil)) }
         let writer = RepairWriter(
-            direct: direct, log: sources.hasLog ? log : nil, topic: topic,
+            direct: direct, log: sources.local == nil ? nil : log, topic: topic,
             epochs: findings.epochs ?? completedEpochs(sources), uploads: uploads,
             isWanted: isWanted)
         writer.write(plan.steps) { result in
@@ -98,22 +96,46 @@ package struct ArchiveRepair: Sendable {
         var sources = Sources(epochs: findings.epochs ?? [])
         guard let log else { return sources }
         let standing = try log.standing(toward: head)
-        guard standing == .meets || standing == .lacksEpochs else { return sources }
         let listing = try log.listing
-        let gap = log.gaps.last { $0.lowerBound < head.end }
-        sources.localStart = max(listing.segments[0].base, gap?.upperBound ?? .zero)
-        sources.epochs = findings.epochs ?? listing.epochs.filter { $0.start < head.end }
+        var end = head.end
+        if standing == .meets || standing == .lacksEpochs {
+            sources.epochs = findings.epochs ?? listing.epochs.filter { $0.start < head.end }
+        } else if let archived = findings.epochs {
+            end = agreedEnd(of: listing, with: archived)
+        } else {
+            return sources
+        }
+        let gap = log.gaps.last { $0.lowerBound < end }
+        let start = max(listing.segments[0].base, gap?.upperBound ?? .zero)
+        sources.local = min(start, end)..<end
         return sources
+    }
+
+    /// Where a log that does not continue the archive ends, or begins to have other records.
+    private func agreedEnd(of listing: LogListing, with archived: [LeaderEpochs.Entry]) -> Offset {
+        let first = max(listing.start, head.start)
+        let borders = [first] + (listing.epochs + archived).map(\.start).filter { $0 > first }
+        let differing = borders.filter {
+            archived.epoch(of: $0) == .none
+                || archived.epoch(of: $0) != listing.epochs.epoch(of: $0)
+        }
+        return min(differing.min() ?? head.end, listing.end, head.end)
     }
 
     private func addStrays(to sources: Sources, then: @escaping ArchiveCompletion<Sources>) {
         let isAllLocal = findings.losses.allSatisfy {
-            $0.isPiece && $0.offsets.lowerBound >= sources.localStart
+            $0.isPiece && sources.local.map($0.offsets.clamped(to:)) == $0.offsets
         }
-        if isAllLocal || (needsLog && !sources.hasLog) { return then(.success(sources)) }
+        if isAllLocal || (needsLog && sources.local == nil) { return then(.success(sources)) }
         let described = Set((findings.pieces + findings.losses.compactMap(\.entry)).map(\.name))
+        // The plan has no use for the others.
+        let versions = Set(findings.losses.compactMap(\.entry?.version))
+        let isAnyWanted = !findings.losses.allSatisfy(\.isNamedPiece)
         let listed = findings.listed
-            .filter { (1...head.version).contains($0.key.version) && !described.contains($0.key) }
+            .filter {
+                $0.key.version > 0 && $0.key.version <= head.version && !described.contains($0.key)
+            }
+            .filter { isAnyWanted || versions.contains($0.key.version) }
             .sorted { $0.value.key < $1.value.key }
         let (found, direct) = (Locked(sources), direct)
         inTurn(listed, then: onSuccess(orElse: then) { addRemains(to: found, then: then) }) {

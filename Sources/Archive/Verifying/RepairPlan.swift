@@ -1,12 +1,15 @@
+internal import ApusObjectStorage
 internal import ApusPrimitives
 internal import ApusRecordFormat
 
 /// Decides where each offset of a repaired archive comes from. Performs no I/O.
 ///
-/// Lost offsets come from stray pieces, from what is left of damaged ones, or from the log. All others stay lost until it is skipped.
+/// A stray piece is kept if only a manifest or a page was lost, and no other piece overlaps it. All other offsets
+/// come from the log. Where that lacks them they are copied, from a stray piece or from what is left of a damaged one.
+/// The rest stays lost until it is skipped.
 ///
-/// Invariant: no step keeps an object that a sweep may take for garbage. A stray piece may be garbage if the lost
-/// object was another piece, or if a piece that is no older overlaps it. It is then copied under a new name.
+/// Of overlapping pieces, any may be garbage that a sweep is about to delete, so none is kept. One may even belong to
+/// a history that a restore or a resume has abandoned, so the one that was stored last is copied.
 struct RepairPlan: Sendable {
     enum Step: Sendable, Equatable {
         case keep(ArchiveEntry)
@@ -30,13 +33,14 @@ struct RepairPlan: Sendable {
     /// By their first offsets.
     private let runs: [SoundRun]
     private var doubtful: Set<ObjectName> = []
-    private let localStart: Offset
+    private let listed: [ObjectName: ObjectPage.Entry]
+    private let local: Range<Offset>
 
     /// - Parameters:
-    ///   - localStart: the log has every record from here to the head's end.
+    ///   - local: the log has all of the archive's records in this range.
     ///   - skipped: lost offsets within it are given up.
     init(
-        _ findings: ArchiveFindings, runs: [SoundRun], localStart: Offset,
+        _ findings: ArchiveFindings, runs: [SoundRun], local: Range<Offset>,
         skipped: Range<Offset>
     ) {
         head = findings.archive.head
@@ -44,7 +48,7 @@ struct RepairPlan: Sendable {
             ($0.offsets.lowerBound, $0.piece.version, $0.piece.token)
                 < ($1.offsets.lowerBound, $1.piece.version, $1.piece.token)
         }
-        self.localStart = localStart
+        (self.local, listed) = (local, findings.listed)
         findDoubtful()
         var sound = findings.pieces[...]
         for loss in findings.losses {
@@ -60,8 +64,7 @@ struct RepairPlan: Sendable {
         let strays = runs.map(\.piece)
         for (place, piece) in strays.enumerated() {
             for later in strays[(place + 1)...].prefix(while: { $0.start < piece.end }) {
-                if later.version >= piece.version { doubtful.insert(piece.name) }
-                if piece.version >= later.version { doubtful.insert(later.name) }
+                doubtful.formUnion([piece.name, later.name])
             }
         }
     }
@@ -90,32 +93,48 @@ struct RepairPlan: Sendable {
 
     private func fill(_ loss: ArchiveLoss) -> [Step] {
         let end = loss.offsets.upperBound
-        let wasPiece = loss.entry.map { $0.isPiece && !$0.isPlaceholder } ?? false
-        if wasPiece, localStart <= loss.offsets.lowerBound { return [.cut(loss.offsets)] }
-        var (next, left, filling) = (loss.offsets.lowerBound, runs[...], [Step]())
+        var next = loss.offsets.lowerBound
+        // A piece whose entry is known is replaced only by itself, or by another attempt to store it.
+        let usable = runs.filter { run in
+            var twin = run.piece
+            twin.token = loss.entry?.token ?? .zero
+            return !loss.isNamedPiece || twin == loss.entry
+        }
+        var (later, current, filling) = (usable[...], [SoundRun](), [Step]())
         while next < end {
-            var (best, reach) = (ArchiveEntry?.none, next)
-            while let run = left.first, run.offsets.lowerBound <= next {
-                left.removeFirst()
-                guard run.offsets.upperBound > next, run.offsets.upperBound >= reach else {
-                    continue
-                }
-                (best, reach) = (run.piece, run.offsets.upperBound)
+            while let run = later.first, run.offsets.lowerBound <= next {
+                current.append(later.removeFirst())
             }
-            if let best {
-                let fits =
-                    best.end == reach && reach <= end && (best.start == next || next == head.start)
-                let isKept = fits && !wasPiece && !doubtful.contains(best.name)
-                filling.append(isKept ? .keep(best) : .copy(best, next..<min(reach, end)))
-                next = reach
-                continue
+            current.removeAll { $0.offsets.upperBound <= next }
+            let best = current.max { rank($0) < rank($1) }
+            let bound = local.lowerBound > next && !local.isEmpty ? min(local.lowerBound, end) : end
+            let stop: Offset
+            if let best, isKept(best, in: loss), max(best.piece.start, head.start) == next {
+                stop = best.piece.end
+                filling.append(.keep(best.piece))
+            } else if local.contains(next) {
+                let kept = later.first { isKept($0, in: loss) }
+                stop = min(kept?.piece.start ?? end, local.upperBound, end)
+                filling.append(.cut(next..<stop))
+            } else if let best {
+                stop = min(best.offsets.upperBound, bound)
+                filling.append(.copy(best.piece, next..<stop))
+            } else {
+                stop = min(later.first?.offsets.lowerBound ?? end, bound)
+                filling.append(.lose(next..<stop, loss.entry))
             }
-            let stop = min(left.first?.offsets.lowerBound ?? end, end)
-            let border = min(max(localStart, next), stop)
-            if next < border { filling.append(.lose(next..<border, loss.entry)) }
-            if border < stop { filling.append(.cut(border..<stop)) }
             next = stop
         }
         return filling
+    }
+
+    private func isKept(_ run: SoundRun, in loss: ArchiveLoss) -> Bool {
+        !loss.isNamedPiece && !doubtful.contains(run.piece.name)
+            && run.offsets == run.piece.start..<run.piece.end
+            && run.piece.end <= loss.offsets.upperBound
+    }
+
+    private func rank(_ run: SoundRun) -> (Int64, Int64, Offset) {
+        (listed[run.piece.name]?.modified ?? 0, run.piece.version, run.offsets.upperBound)
     }
 }

@@ -43,6 +43,8 @@ package final class Bucket: Sendable {
     /// Set while the broker runs. It gets a partition whose archive seems to have lost an object, and the object's
     /// key if that is damaged.
     let suspicion = Guarded<(@Sendable (TopicPartition, String?) -> Void)?>(nil)
+    /// The losses that this broker's last inspection of each archive has not repaired.
+    let unrepaired = Guarded([TopicPartition: [ArchiveLoss]]())
     let repairedCount = Atomic(0)
     private let failedReads = Guarded<FailedReads?>(nil)
     private let folder = Guarded<ArchiveFolder?>(nil)
@@ -110,6 +112,31 @@ package final class Bucket: Sendable {
                     .success(
                         ArchiveState(head: head, epochs: found.epochs, producers: found.producers)))
             case .failure(let error): then(.failure(refusal("install", archiveOf: id, error)))
+            }
+        }
+    }
+
+    /// Checks that the bucket has the records that an install would delete. Gives the offset from which they have to
+    /// be set aside, if any. It refuses until a repair has had its chance to upload them.
+    func confirmInstall(
+        of partition: Partition, _ head: ArchiveHead, deleting offsets: Range<Offset>,
+        then: @escaping @Sendable (Result<Offset?, Refusal>) -> Void
+    ) {
+        guard !offsets.isEmpty, let archive = archive(of: partition, head) else {
+            return then(.success(nil))
+        }
+        let (id, known) = (partition.id, unrepaired.withLock { $0[partition.id] } ?? [])
+        ArchiveCheck.confirm(offsets, in: archive, known: known, reader) { [self] result in
+            switch result {
+            case .failure(let error): then(.failure(refusal("install", archiveOf: id, error)))
+            case .success(let findings):
+                guard let loss = findings.losses.first else { return then(.success(nil)) }
+                if known.contains(where: { $0.offsets == loss.offsets }) {
+                    return then(.success(max(loss.offsets.lowerBound, offsets.lowerBound)))
+                }
+                suspicion.withLock { $0 }?(id, loss.key)
+                let reason = "the install of \(id) waits for a repair: \(loss)"
+                then(.failure(Refusal(.kafkaStorageError, reason)))
             }
         }
     }

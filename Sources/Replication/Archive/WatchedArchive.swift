@@ -59,6 +59,7 @@ final class WatchedArchive {
     func stop() {
         inspection.take()?.stop()
         due = nil
+        context.bucket.unrepaired.withLock { [id = partition.id] in $0[id] = nil }
         run.take()?.answer?(.error(.notLeaderOrFollower))
     }
 
@@ -119,6 +120,8 @@ final class WatchedArchive {
         if outcome.checkProblem != nil || !losses.isEmpty || due != nil { due = restsUntil }
         if let problem = outcome.checkProblem { return context.bucket.report(problem) }
         suspects.subtract(order.suspects)
+        let left = losses.isEmpty ? nil : losses
+        context.bucket.unrepaired.withLock { [id = partition.id] in $0[id] = left }
         hopeless = outcome.repairProblem == nil ? losses : []
         guard let first = outcome.repaired.first else { return }
         context.bucket.noteRepair(ofObjects: outcome.repaired.count)

@@ -96,13 +96,27 @@ extension Partition {
             guard let head = tier?.head else { return done(nil) }
             let standing = try standing(toward: head)
             guard standing == .differs || standing == .lacksEpochs else { return done(nil) }
-            bucket.loadState(of: self, head) { [self] result in
-                inBackground { [self] () throws(Refusal) in
-                    try meet(try result.get(), in: generation)
-                    done(nil)
+            let deleted =
+                standing == .differs && generation != nil ? archivedOffsets(under: head) : nil
+            bucket.confirmInstall(of: self, head, deleting: deleted ?? .zero..<Offset.zero) {
+                [self] confirmed in
+                if case .failure(let refusal) = confirmed { return done(refusal) }
+                bucket.loadState(of: self, head) { [self] result in
+                    inBackground { [self] () throws(Refusal) in
+                        try meet(try result.get(), in: generation, lostFrom: try confirmed.get())
+                        done(nil)
+                    }
                 }
             }
         }
+    }
+
+    /// Those that both the log and the archive should have.
+    private func archivedOffsets(under head: ArchiveHead) -> Range<Offset>? {
+        guard let start = try? currentLog.logStartOffset, let end = try? currentLog.logEndOffset,
+            !head.isEmpty
+        else { return nil }
+        return (min(start, end)..<end).clamped(to: head.start..<head.end)
     }
 
     private func standing(toward head: ArchiveHead) throws(Refusal) -> ArchiveStanding {
@@ -112,7 +126,11 @@ extension Partition {
     }
 
     /// Blocks.
-    private func meet(_ archive: ArchiveState, in generation: ReplicaGeneration?) throws(Refusal) {
+    ///
+    /// - Parameter lost: the log may have the last copy of records from there on.
+    private func meet(
+        _ archive: ArchiveState, in generation: ReplicaGeneration?, lostFrom lost: Offset?
+    ) throws(Refusal) {
         let head = archive.head
         guard try standing(toward: head) == .differs, let generation else {
             do throws(LogError) { return try currentLog.restoreEpochs(from: archive) } catch {
@@ -128,7 +146,15 @@ extension Partition {
                 log.highWatermark = head.start
                 return
             }
-            if let first = try log.divergence(from: archive) {
+            let divergence = try log.divergence(from: archive)
+            if let lost, lost < divergence ?? Offset(.max),
+                let path = try log.setAsideTail(from: lost)
+            {
+                context.warn(
+                    "the bucket has lost records of \(id) that this replica cannot upload again. Its "
+                        + "offsets from \(lost) on are kept in \(path); read them with apus log dump"
+                )
+            } else if let first = divergence {
                 try setAsideCommitted(of: log, from: first, lackedBy: "the archive")
             }
             try log.install(archive)

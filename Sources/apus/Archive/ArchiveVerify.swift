@@ -200,7 +200,11 @@ extension ClusterSession {
             return ([topic], code)
         }
         let all = try await cluster.describe(topics: nil, by: deadline).topics
-        let topics = all.filter { tiered.contains($0.name.exact) }
+        // Only its leaders tell that a topic is tiered.
+        let topics = all.filter { topic in
+            tiered.contains(topic.name.exact)
+                || (!topic.isInternal && topic.partitions.allSatisfy { $0.leader == nil })
+        }
         return (topics.sorted { $0.name.exact < $1.name.exact }[...], code)
     }
 }
