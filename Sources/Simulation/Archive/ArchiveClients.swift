@@ -31,6 +31,9 @@ final class ArchiveClients: @unchecked Sendable {
         }
     }
 
+    /// Whether a transaction has outlasted the audit. Catalogs take no new offsets of groups until it ends.
+    var hasOpenTransaction: Bool { probes.contains(where: \.hasOpenTransaction) }
+
     func stop() {
         for writer in writers { writer.stop() }
         for probe in probes { probe.stop() }

@@ -27,6 +27,8 @@ final class ArchiveProbe: @unchecked Sendable {
     /// It reads everything once, in order, and then stops.
     private var isAuditing = false
     private(set) var hasReadAll = false
+    /// By the last fetch.
+    private(set) var hasOpenTransaction = false
     /// Fetches that brought records.
     private(set) var readCount = 0
 
@@ -109,6 +111,7 @@ final class ArchiveProbe: @unchecked Sendable {
             if data.errorCode == 0 {
                 range = data.logStartOffset...max(data.logStartOffset, data.highWatermark)
                 position = batches.last?.end ?? offset
+                hasOpenTransaction = data.lastStableOffset < data.highWatermark
                 readCount += batches.isEmpty ? 0 : 1
                 epochs = Set(epochs + batches.map(\.stored.epoch)).sorted()
                 hasReadAll =

@@ -103,7 +103,8 @@ extension ArchiveSeed {
 
     /// Until the garbage is gone, the last catalog is up to date, and nothing is written for two seconds.
     private func waitForRest(_ ledger: ArchiveLedger) throws(Violation) {
-        let offsets = try committedOffsets()
+        // A restore may have left offsets that stand in for later ones.
+        let offsets = try committedOffsets().merging(committedOffsets(metadata: "")) { $1 }
         var quiet = (writes: -1, since: scene.agenda.now)
         try scene.eventually(within: Self.healing) {
             if quiet.writes != check.writtenKeys.count {
@@ -124,7 +125,9 @@ extension ArchiveSeed {
             }
             let heads = try? last?.image().topic(ledger.id)?.archive
             let isCurrent = heads == image.topic(ledger.id)?.archive && kept.count == offsets.count
-            return isCurrent && kept.allSatisfy { offsets[$0] == $1 }
+            let mayLag = clients?.hasOpenTransaction == true
+            return isCurrent
+                && kept.allSatisfy { offsets[$0] == $1 || mayLag && $1 < offsets[$0] ?? 0 }
                 ? nil : "the last catalog is up to date"
         }
     }

@@ -19,7 +19,7 @@ final class BucketLink: ObjectStore, @unchecked Sendable {
     private var openCalls = 0
 
     /// In milliseconds.
-    private static let (latency, slowness): (ClosedRange<Int64>, ClosedRange<Int64>) = (
+    static let (latency, slowness): (ClosedRange<Int64>, ClosedRange<Int64>) = (
         1...15, 100...2500
     )
     static let timeout: Int64 = 6000

@@ -15,6 +15,8 @@ extension ArchiveOperator {
                 try seed.persist("\(request.topic)-\(index) is verified: \(lastObstacle)") {
                     () throws(Violation) in
                     guard let found = try verify(request, skipsLost: skipsLost) else {
+                        let needsFolder = try complaints().flatMap(Advice.all).contains(.recreate)
+                        if needsFolder { _ = try recreate() }
                         return false
                     }
                     lost = found

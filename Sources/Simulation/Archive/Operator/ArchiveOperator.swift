@@ -28,7 +28,8 @@ final class ArchiveOperator {
 
     // MARK: Looking
 
-    /// What `apus cluster` and `apus archive status` say is wrong with the archive.
+    /// What `apus cluster` and `apus archive status` say is wrong with the archive. It leaves out failed
+    /// reads, which are reported for a while after any mishap of the bucket.
     func complaints() throws(Violation) -> [String] {
         var (facts, warnings) = (ClusterFacts(), [String]())
         for node in scene.nodes {
@@ -49,13 +50,15 @@ final class ArchiveOperator {
             warnings += response.warnings
         }
         let findings = facts.findings.map(\.sentence).filter { $0.contains("archive") }
-        return hear(findings + warnings)
+        let reads = facts.troubles.flatMap(\.troubles).filter { $0.kind == .archiveReadsFail }
+        return hear(
+            (findings + warnings).filter { one in !reads.contains { one.contains($0.name) } })
     }
 
     /// Waits as one does for an alert.
-    func waitForComplaint() throws(Violation) {
+    func waitForAdvice() throws(Violation) {
         try seed.persist("the cluster reports the accident") { () throws(Violation) in
-            try !complaints().isEmpty
+            try !complaints().flatMap(Advice.all).isEmpty
         }
     }
 

@@ -11,11 +11,12 @@ extension ArchiveSeed {
     }
 
     /// Plays the seed's story after the audit. The seed's topic takes part, unless its retention would delete
-    /// records meanwhile.
+    /// records meanwhile, or its open transaction would keep a job's position out of the catalogs.
     func playStory(_ story: OperatorStory) throws(Violation) {
-        guard let ledger = clients.take()?.ledger else { return }
+        guard let clients = clients.take() else { return }
+        let ledger = clients.ledger
         var history: [CopyLedger.Log] = []
-        if case .unlimited = retention {
+        if case .unlimited = retention, story != .job || !clients.hasOpenTransaction {
             history = ledger.partitions.enumerated().map { index, partition in
                 CopyLedger.Log(
                     topic: ledger.name, index: index, start: partition.start,

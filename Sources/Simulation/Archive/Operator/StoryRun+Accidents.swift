@@ -16,7 +16,8 @@ extension StoryRun {
             try attend()
         case .deletedTopics:
             try putBackDisks(of: scene.nodes)
-            try attend(beginningWith: [.deleteTopics, .restore(folder: try person.folder())])
+            try deleteTopics()
+            try attend(beginningWith: [.restore(folder: try person.folder())])
         case .mistake: try deleteByMistake()
         case .drill: try holdDrill()
         case .forgottenRetention:
@@ -60,7 +61,7 @@ extension StoryRun {
         if seed.random.chance(2) { try passDelays() }
         guard nodes.count < scene.nodes.count else {
             try replaceDisks(with: backups)
-            return try person.waitForComplaint()
+            return try person.waitForAdvice()
         }
         for (node, backup) in zip(nodes, backups) { node.replaceDisk(with: backup) }
         noteAccident()
@@ -70,8 +71,8 @@ extension StoryRun {
     private func replaceDisks(with disks: [DiskState]) throws(Violation) {
         scene.replaceDisks(with: disks)
         noteAccident()
-        // Even a stale listing has the newest catalog then.
-        try scene.pass(milliseconds: SimulatedBucket.longestLag)
+        // The last calls of the lost cluster arrive, and even a stale listing shows them.
+        try scene.pass(milliseconds: BucketLink.slowness.upperBound + SimulatedBucket.longestLag)
         try seed.startNodes()
     }
 
@@ -113,6 +114,14 @@ extension StoryRun {
 
     // MARK: Topics
 
+    /// Afterwards their archives wait for the sweep, which is the danger to the restore.
+    private func deleteTopics() throws(Violation) {
+        let archive = ledger.logs[Self.evicting].head(in: scene.nodes.image)?.archive ?? .zero
+        try person.deleteTopics()
+        try require(
+            scene.nodes.image?.droppedArchives[archive] != nil, "the archive is not dropped")
+    }
+
     /// The delete delay is longer meanwhile, as it takes a person some time.
     private func deleteByMistake() throws(Violation) {
         let delay = "remote.storage.delete.delay.ms"
@@ -120,7 +129,7 @@ extension StoryRun {
         try write(1)
         try scene.pass(milliseconds: SimulatedBucket.longestLag)
         let time = scene.agenda.clock.wall()
-        try person.deleteTopics()
+        try deleteTopics()
         try waitForCatalog("lacks the topics") { $0.topics.isEmpty }
         let catalog = try person.catalog(before: time, in: folder)
         try attend(beginningWith: [.restore(folder: folder, catalog: catalog)])
@@ -141,10 +150,11 @@ extension StoryRun {
         let log = ledger.logs[Self.keeping]
         if seed.random.chance(2) {
             ledger.acknowledged(try client.write(1, to: log), in: Self.keeping)
+            try scene.pass(milliseconds: 1500)
         }
-        try person.waitForComplaint()
         try person.set("local.retention.bytes", to: "1", of: log.topic)
         try scene.pass(milliseconds: 2500)
+        if isDeleted { try person.waitForAdvice() }
         try attend()
         try attend(beginningWith: [.verify(topic: nil)])
     }

@@ -5,8 +5,8 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
-/// Plays an `OperatorStory` on the cluster of an `ArchiveSeed`, whose faults have ended. Only the bucket keeps
-/// its usual mishaps, and a node may be killed while the operator works.
+/// Plays an `OperatorStory` on the cluster of an `ArchiveSeed`, whose faults have ended. Until the operator is
+/// done, the bucket keeps its usual mishaps, and a node may be killed.
 ///
 /// Phases: two topics get a history, of which one evicts and one keeps all on its disks; the accident happens,
 /// and the operator attends to it (`StoryRun+Accidents.swift`); both topics are written again, and evict;
@@ -44,6 +44,7 @@ final class StoryRun {
             [try create("evicting", localBytes: 1), try create("keeping", localBytes: -2)] + history
         try write(4)
         try undergo(story)
+        seed.weather.percent = 0
         try write(1)
         try person.set("local.retention.bytes", to: "1", of: ledger.logs[Self.keeping].topic)
         try passDelays()
