@@ -83,7 +83,7 @@ import Testing
             try await cluster.eventually("the disk is freed") {
                 try cluster.log(of: "t").firstStoredOffset > Offset(10)
             }
-            #expect(try await cluster.offset(at: -2, of: "t") <= 20)
+            #expect((11...20).contains(try await cluster.offset(at: -2, of: "t")))
         }
     }
 }
