@@ -154,7 +154,8 @@ struct RecoveryTests {
         try await expect("\(commit) 1", at: old)
         try await wait(for: "archive restore", at: empty, toSay: "groups 1")
         try await expect("config set --all-brokers remote.storage.interval.ms=900000", at: old)
-        try await wait(for: "config get --broker 1", at: old, toSay: "900000")
+        try await wait(
+            for: "config get --broker 1 remote.storage.interval.ms", at: old, toSay: "900000")
         try await expect("produce output", input: "B\nC\n", at: old)
         try await expect("\(commit) 3", at: old)
         try await expect("group reset-offsets late --topic input --execute --to-offset 3", at: old)
