@@ -66,6 +66,7 @@ struct KeptFilesTests {
         let cluster = try ClusterFixture(of: 2)
         try cluster.start([1, 2])
         try cluster.connect(to: 1).createTopic("t")
+        try eventually { try cluster.connect(to: 1).partitions(of: "t").count == 1 }
         var metadata = MetadataRequest()
         metadata.topics = nil
         let topic = try #require(try cluster.connect(to: 1).call(metadata).topics.first)
@@ -78,6 +79,7 @@ struct KeptFilesTests {
         try log.append(try batch(["newer"]), leaderEpoch: LeaderEpoch(epoch), now: Timestamp(1))
         try directory.close()
         try cluster.start([1, 2])
+        cluster.stopAll()
         #expect(try files.list(other).contains("t-0") == (epoch > 0))
     }
 }

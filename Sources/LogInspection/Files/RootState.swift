@@ -39,13 +39,14 @@ package struct RootState: Sendable {
     /// Checkpoints that cannot be read.
     package private(set) var problems: [Finding] = []
 
-    /// nil where `path` is no log directory: it has neither marker nor checkpoint nor
+    /// nil where `path` is no log directory: it has no marker, checkpoint, journal or
     /// `meta.properties`.
     package init?(_ path: String, files: any FileSystem) throws(FileError) {
         self.path = path
         isCleanlyStopped = try CleanShutdownMarker.exists(in: path, files)
         var isRoot = isCleanlyStopped
-        if try files.attributes(path + "/meta.properties") != nil { isRoot = true }
+        for name in ["meta.properties", JournalFile.directoryName]
+        where try files.attributes(path + "/" + name) != nil { isRoot = true }
         for kind in [OffsetCheckpoint.recoveryPoint, .logStart, .highWatermark, .cleaner] {
             guard let bytes = try read(kind, files) else { continue }
             (isRoot, hasCheckpoints) = (true, true)
