@@ -125,7 +125,8 @@ final class WatchedArchive {
         hopeless = outcome.repairProblem == nil ? losses : []
         guard let first = outcome.repaired.first else { return }
         context.bucket.noteRepair(ofObjects: outcome.repaired.count)
-        let how = order.skipped.isEmpty ? "repaired" : "repaired, and skips what is lost"
+        let extent = losses.isEmpty ? "repaired" : "partly repaired"
+        let how = order.skipped.isEmpty ? extent : "\(extent), and skips lost records"
         context.bucket.world.log(.warn, "the archive of \(partition.id) is \(how) (\(first))")
     }
 
