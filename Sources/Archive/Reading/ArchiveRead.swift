@@ -104,8 +104,12 @@ struct SliceQuery: ArchiveQuery {
         // Further batches come along only as far as the first one's range goes, so nothing is copied. A crowded
         // cache may not keep the range in which that batch ends, so then a copy is the lesser cost.
         let start = walk.position
-        let edge = parts.isCrowded ? min(start + header.sizeInBytes, Int(piece.size)) - 1 : start
-        let range = parts.range(at: edge, of: piece, index)
+        var range = parts.range(at: start, of: piece, index)
+        if parts.isCrowded {
+            // From the batch's start on, so that each range begins where the last one ends.
+            _ = try walk.bytes(at: start, count: header.sizeInBytes, &parts)
+            range = walk.window.range
+        }
         let stop = start + min(read.maxBytes, range.upperBound - start)
         var end = header.nextOffset
         walk.pass(header)
