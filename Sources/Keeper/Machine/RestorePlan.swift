@@ -82,6 +82,8 @@ package struct RestorePlan: Sendable {
             "compacted and untiered topics return empty, and need apus restore from a backup",
             topics.filter { $0.archive == nil }.map(\.name))
         if !catalog.groups.isEmpty {
+            losses.append(
+                "groups go on from earlier offsets, so they may repeat some of their work")
             add(
                 "groups are not rewound for what they wrote to topics that were not being archived; "
                     + "to have it written again, use apus group reset-offsets. These topics are",
