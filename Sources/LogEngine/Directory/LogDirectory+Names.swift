@@ -34,13 +34,13 @@ extension LogDirectory {
                 throw .differsOnlyInCase(partition, from: other)
             }
             switch try leftovers(of: partition) {
-            case .absent: break
+            case .absent, .otherFiles: break
             // It may be spelt differently, and the next start names a log after its directory.
             case .unused: if used != nil { try removeDirectory(of: partition) }
-            case .files:
+            case .records:
                 throw .unusableDirectory(
                     path + "/\(partition)",
-                    reason: "it has files that belong to no open log; move it away")
+                    reason: "it has records that belong to no open log; move it away")
             }
         }
     }
@@ -57,20 +57,27 @@ extension LogDirectory {
         case absent
         /// No more than a creation writes.
         case unused
-        case files
+        /// Files that a creation leaves alone, such as the snapshot with which a metadata log begins.
+        case otherFiles
+        case records
     }
 
     private func leftovers(of partition: TopicPartition) throws(LogError) -> Leftovers {
         let (files, directory) = (context.files, path + "/\(partition)")
         return try context.writing { () throws(FileError) -> Leftovers in
             guard try files.attributes(directory)?.kind == .directory else { return .absent }
+            var found = Leftovers.unused
             for name in try files.list(directory) where !name.hasPrefix(PartitionMetadata.fileName)
             {
-                guard name == LogFileName.name(.zero, .log),
-                    try files.attributes(directory + "/" + name)?.size == 0
-                else { return .files }
+                switch LogFileName(name) {
+                case .live(.zero, .log)
+                where try files.attributes(directory + "/" + name)?.size == 0:
+                    continue
+                case .live(_, .log), .swap(_, .log): return .records
+                default: found = .otherFiles
+                }
             }
-            return .unused
+            return found
         }
     }
 
