@@ -71,7 +71,9 @@ struct StoreArchiveTests {
         arguments: [0, 5000], [false, true])
     func fullDisk(localBytes: Int, isReopened: Bool) throws {
         let small = Scene(diskBytes: 400_000)
-        let settings = scene.settings(localBytes: localBytes)
+        let sizes = ArchiveSizes(
+            pieceBytes: 16_000, smallPieceBytes: 200, pageEntries: 2, rangeBytes: 256)
+        let settings = scene.settings(localBytes: localBytes, sizes: sizes)
         scene.objects.fail { _ in true }
         var store = try small.open("/store", settings, reserveBytes: 32 << 10)
         #expect(failure { _ = try fill(store, 10_000) }.contains("no space"))
@@ -271,7 +273,7 @@ struct StoreArchiveTests {
         _ = try fill(store)
         try store.close()
         #expect(failure { try restore("/store") }.contains("missing or empty"))
-        scene.objects.fail { $0.contains(".piece") }
+        scene.objects.fail { $0.contains(".piece 0..<") }
         #expect(failure { try restore("/new") } == "the bucket is away")
         #expect(failure { _ = try scene.open("/new", nil) }.contains("has not finished"))
         #expect(
