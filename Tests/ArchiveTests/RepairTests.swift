@@ -128,12 +128,7 @@ import Testing
     func skippedAbort(isManifestLost: Bool) throws {
         let leader = try Leader(cacheBytes: 0)
         let (producer, now) = (ProducerID(7), leader.scene.clock.wall())
-        var builder = RecordBatchBuilder(
-            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: 0),
-            isTransactional: true)
-        builder.append(timestamp: now, key: nil, value: Bytes([UInt8](repeating: 1, count: 300)))
-        try leader.log.append(builder.build(), leaderEpoch: LeaderEpoch(0), now: now)
-        try leader.upload()
+        try leader.beginTransaction(of: producer)
         var marker = RecordBatchBuilder(
             producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: -1),
             isTransactional: true, isControl: true)
@@ -148,6 +143,18 @@ import Testing
         #expect(failure { _ = try leader.read(from: 0) }.contains("has no object"))
         try leader.repair(usesLog: false, skipping: Self.everything)
         #expect(try leader.read(from: 0).aborted.map(\.producerID) == [producer])
+    }
+
+    @Test("a transaction that was open before a skipped last piece stays open")
+    func skippedEnd() throws {
+        let leader = try Leader(cacheBytes: 0)
+        try leader.beginTransaction(of: ProducerID(7))
+        try leader.append()
+        try leader.upload()
+        try leader.remove(try leader.keys(".piece")[1])
+        try leader.repair(usesLog: false, skipping: Self.everything)
+        let found = try finished { leader.reader.installation(of: leader.archive, then: $0) }
+        #expect(ProducerSnapshot.openTransactions(in: found.producers).map(\.start) == [.zero])
     }
 
     @Test("an eviction is confirmed only up to a loss, and not at all by a store that fails")
@@ -171,6 +178,17 @@ import Testing
 extension Leader {
     fileprivate func keys(_ ending: String) throws -> [String] {
         try scene.objects.keys().filter { $0.hasSuffix(ending) }
+    }
+
+    /// Uploads its first record as a piece that is not small.
+    fileprivate func beginTransaction(of producer: ProducerID) throws {
+        let now = scene.clock.wall()
+        var builder = RecordBatchBuilder(
+            producer: .init(id: producer, epoch: ProducerEpoch(0), baseSequence: 0),
+            isTransactional: true)
+        builder.append(timestamp: now, key: nil, value: Bytes([UInt8](repeating: 1, count: 300)))
+        try log.append(builder.build(), leaderEpoch: LeaderEpoch(0), now: now)
+        try upload()
     }
 
     fileprivate func remove(_ key: String) throws {

@@ -193,23 +193,27 @@ struct RepairWriter: Sendable {
     private func skip(_ offsets: Range<Offset>, of lost: ArchiveEntry?, _ done: @escaping Done) {
         let last = offsets.upperBound.advanced(by: -1)
         let first = max(offsets.lowerBound, last.advanced(by: -Int64(Int32.max)))
+        let write: @Sendable ([AbortedTransaction], _ own: Bytes?, _ earlier: Bytes) -> Void = {
+            aborted, own, earlier in
+            inBackground(done) { () throws(ArchiveError) in
+                let builder = RecordBatchBuilder(
+                    baseOffset: first, leaderEpoch: epochs.epoch(of: last))
+                let batch = try? builder.build(lastOffset: last)
+                let logged = own == nil ? try producers(at: offsets.upperBound) : nil
+                // A transaction that is not known to have ended stays open, so nobody takes it for committed.
+                let isAnyOpen = !ProducerSnapshot.openTransactions(in: earlier).isEmpty
+                let snapshot = own ?? logged ?? (isAnyOpen ? earlier : ProducerSnapshot.empty)
+                let piece = build(
+                    batch ?? .empty, within: offsets, aborted, snapshot, time: time(of: lost))
+                if let piece { add(piece.entry, inPlaceOf: lost) }
+                store(piece, done)
+            }
+        }
         sections(
             for: first..<offsets.upperBound, of: lost,
             then: onSuccess(orElse: done) { found in
-                inBackground(done) { () throws(ArchiveError) in
-                    let builder = RecordBatchBuilder(
-                        baseOffset: first, leaderEpoch: epochs.epoch(of: last))
-                    let batch = try? builder.build(lastOffset: last)
-                    let snapshot =
-                        if let known = found.producers { known } else {
-                            try producers(at: offsets.upperBound)
-                        }
-                    let piece = build(
-                        batch ?? .empty, within: offsets, found.aborted, snapshot,
-                        time: time(of: lost))
-                    if let piece { add(piece.entry, inPlaceOf: lost) }
-                    store(piece, done)
-                }
+                lastProducers(
+                    then: onSuccess(orElse: done) { write(found.aborted, found.producers, $0) })
             })
     }
 
@@ -264,20 +268,30 @@ struct RepairWriter: Sendable {
         guard let lowest, let before = progress.withLock({ $0.lastSound }) else {
             return then(.success([]))
         }
-        direct.footer(of: before) { result in
-            let open = result.map { ProducerSnapshot.openTransactions(in: $0.producers) }
-                .map { $0.filter { $0.start >= lowest && $0.start < before.end } }
-            then(open.flatMapError { $0.isLoss ? .success([]) : .failure($0) })
+        lastProducers { result in
+            let open = result.map { ProducerSnapshot.openTransactions(in: $0) }
+            then(open.map { $0.filter { $0.start >= lowest && $0.start < before.end } })
         }
     }
 
-    /// None, unless the log knows them.
-    private func producers(at offset: Offset) throws(ArchiveError) -> Bytes {
-        try usingLog { () throws(LogError) in
-            guard let log else { return ProducerSnapshot.empty }
+    /// Those at the end of the last piece that has its records; none if they cannot be read.
+    private func lastProducers(then: @escaping ArchiveCompletion<Bytes>) {
+        guard let before = progress.withLock({ $0.lastSound }) else {
+            return then(.success(ProducerSnapshot.empty))
+        }
+        direct.footer(of: before) { result in
+            then(
+                result.map(\.producers)
+                    .flatMapError { $0.isLoss ? .success(ProducerSnapshot.empty) : .failure($0) })
+        }
+    }
+
+    /// nil unless the log knows them.
+    private func producers(at offset: Offset) throws(ArchiveError) -> Bytes? {
+        try usingLog { () throws(LogError) -> Bytes? in
+            guard let log else { return nil }
             let found = try log.producerSnapshot(atMost: offset)
-            return found.offset == offset
-                ? try log.snapshot(of: found.producers) : ProducerSnapshot.empty
+            return found.offset == offset ? try log.snapshot(of: found.producers) : nil
         }
     }
 }
