@@ -70,16 +70,13 @@ final class HistoryComparison {
         _ theirs: ArchivedPartition, _ log: DescribedLog?, _ finish: @escaping (Refusal?) -> Void
     ) {
         let (name, head) = ("\(theirs.topic)-\(theirs.key.index)", theirs.archive.head)
-        let lacks: () -> Void = { [self] in
-            outcome.onlyTheirs.append(name)
-            finish(nil)
-        }
         guard let archive = image.topic(theirs.key.topic)?.archive, archive.id == head.archive
         else {
             if image.droppedArchives[head.archive] != nil { outcome.onlyOurs.append(name) }
             // Nothing is left of a topic that this cluster has deleted and swept.
-            let listed = scope.completion(failing: finish) { (count: Int) in
-                if count > 0 { lacks() } else { finish(nil) }
+            let listed = scope.completion(failing: finish) { [self] (count: Int) in
+                if count > 0 { outcome.onlyTheirs.append(name) }
+                finish(nil)
             }
             return context.store.reduce(prefix: theirs.archive.prefix, into: 0) { count, _ in
                 count += 1
@@ -96,8 +93,9 @@ final class HistoryComparison {
         }
         guard head.version > own.version else { return goOn() }
         // The other cluster may have swept what this one's head needs.
-        let checked = scope.completion(failing: finish) { (findings: ArchiveFindings) in
-            if findings.losses.isEmpty { goOn() } else { lacks() }
+        let checked = scope.completion(failing: finish) { [self] (findings: ArchiveFindings) in
+            if !findings.losses.isEmpty { outcome.onlyTheirs.append(name) }
+            goOn()
         }
         ArchiveCheck(ours).run(context.reader, then: checked)
     }

@@ -92,7 +92,8 @@ final class Resume {
             "\(lack) This cluster also has records of \(found.onlyOurs.shortList) that the bucket "
             + "lacks, so you have to choose. If it runs on older disks, save those records and its "
             + "untiered topics with apus backup, \(restore). If the other cluster was only a copy or "
-            + "a trial, add \(Self.discarding)."
+            + "a trial, add \(Self.discarding). Where older objects are gone, a backup fails; apus "
+            + "consume with --from and --json saves the new records there."
         done(.init(Refusal(.policyViolation, message), advice: .chooseHistory))
     }
 

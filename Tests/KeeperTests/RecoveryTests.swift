@@ -76,8 +76,9 @@ struct RecoveryTests {
 
     @Test(
         "a node on an older disk is not resumed, and its advice leads to the whole history",
-        arguments: [false, true])
-    func olderDisk(takesWrites: Bool) async throws {
+        arguments: ["", "x\n", "x\ny\nz\n"])
+    func olderDisk(writes: String) async throws {
+        let takesWrites = !writes.isEmpty
         let (disk, copy) = (bucket.directory + "/disk", bucket.directory + "/copy")
         var broker = try bucket.broker("log.dirs=\(disk)")
         try await archive("a", in: "t", at: broker)
@@ -85,12 +86,16 @@ struct RecoveryTests {
         try FileManager.default.copyItem(atPath: disk, toPath: copy)
         broker = try bucket.broker("log.dirs=\(disk)")
         try await archive("b", "c", in: "t", from: 1, at: broker)
+        // As a sweep does once the disk is older than the delete delay.
+        if writes == "x\n" {
+            try FileManager.default.removeItem(atPath: bucket.objects(".manifest")[0])
+        }
         broker.stop()
 
         broker = try bucket.broker("log.dirs=\(copy)")
         try await wait(for: "archive status", at: broker, toSay: "halted", "apus archive resume")
-        // Its log then is the longer one, and has the same leader epochs.
-        if takesWrites { try await expect("produce t", input: "x\ny\nz\n", at: broker) }
+        // Its new records get the same leader epochs as the lost ones.
+        if takesWrites { try await expect("produce t", input: writes, at: broker) }
         let restore = "archive restore --folder \(try await planned("folder")) --execute"
         try await expect(
             "archive resume", at: broker, .failed, says: "records of t-0", restore,
