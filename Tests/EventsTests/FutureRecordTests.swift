@@ -1,4 +1,5 @@
 import ApusEventsNode
+import Synchronization
 import Testing
 
 /// A record whose timestamp is far ahead of the clock must not make the others late.
@@ -49,6 +50,7 @@ extension LogTests {
         let rig = try Rig(.store)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
         var job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
+        job.futureTolerance = .seconds(3600)
         try await rig.log.append(Self.rows(around: LogStore.now + 86_400_000), to: input)
         let error = await expect(.invalidArgument) { try await rig.log.run(job, until: .end) }
         #expect(error?.message.contains("offset 1 of \(input.name)-0") == true)
@@ -58,13 +60,31 @@ extension LogTests {
         #expect(try await rig.log.rows(numbers(rig.name("dead"))).map(\.value) == [50])
     }
 
+    @Test(
+        "by default such a record closes the windows, and the job warns of those that it makes late"
+    )
+    func futureRecordByDefault() async throws {
+        let warnings = Mutex<[String]>([])
+        var options = LogStore.Options()
+        options.onMessage = { _, line in
+            if line.contains("in the future") { warnings.withLock { $0.append(line) } }
+        }
+        let rig = Rig(log: try LogStore.inMemory(options: options).log)
+        let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
+        let job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
+        try await rig.log.append(Self.rows(around: LogStore.now + 86_400_000), to: input)
+        try await rig.log.run(job, until: .end)
+        #expect(try await rig.log.rows(output) == [Row("a", 1, at: 100)])
+        let lines = warnings.withLock { $0 }
+        #expect(lines.count == 1 && lines[0].contains("offset 2 of \(input.name)-0"))
+    }
+
     @Test("a stream time that is stored in the future drops no record silently")
     func futureStreamTime() async throws {
         let rig = try Rig(.store)
         let (input, output) = (try await rig.topic("in"), try await rig.topic("out"))
         var job = sumJob(rig, .tumbling(.milliseconds(100)), from: input, to: output, late: nil)
         let rows = Self.rows(around: LogStore.now + 86_400_000)
-        job.futureTolerance = nil
         try await rig.log.append(rows.prefix(2), to: input)
         try await rig.log.run(job, until: .end)
         #expect(try await rig.log.rows(output) == [Row("a", 1, at: 100)])
@@ -80,6 +100,7 @@ extension LogTests {
         let (left, right) = (try await rig.topic("left"), try await rig.topic("right"))
         let output = try await rig.topic("out")
         var job = StreamJob(rig.name("job"))
+        job.futureTolerance = .seconds(3600)
         job.join(
             "pairs", left, right, within: .milliseconds(10), grace: .zero, late: rig.name("late")
         ) { key, first, second, context in

@@ -25,7 +25,7 @@ package protocol EventBackend: Sendable {
     /// The same, for all records or none.
     func commit(_ output: EventOutput, instance: String?) async throws
 
-    /// Tells the program that a reader keeps retrying. A store has nobody to tell.
+    /// Tells the program that a reader keeps retrying, or that a job gives no results.
     func reportStall(_ message: String)
 
     nonisolated(nonsending) func read(
@@ -38,10 +38,6 @@ package protocol EventBackend: Sendable {
         on topics: [String], as name: String, instance: String?,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws
-}
-
-extension EventBackend {
-    package func reportStall(_ message: String) {}
 }
 
 /// What a `RecordFeed` reads.

@@ -17,6 +17,8 @@ struct StoreBackend: EventBackend {
     let base: LogStore
     var store: LogStore? { base }
 
+    func reportStall(_ message: String) { base.warn(message) }
+
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws {
         if let error = EventLogError(checking: topic) { throw error }
         var settings = isState ? TopicSettings.state : keeping.isCompacted ? .compacted : .init()

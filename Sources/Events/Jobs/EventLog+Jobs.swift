@@ -59,7 +59,9 @@ extension EventLog {
             try await backend.work(
                 on: topics, as: name, instance: instance, preparing: job.preparations
             ) { feed in
-                let runner = JobRunner(job, inputs: facts, logs)
+                let runner = JobRunner(job, inputs: facts, logs) { [backend] in
+                    backend.reportStall($0)
+                }
                 var loop = WorkLoop(feed, runner, until: stop)
                 try await loop.run { try await runner.round(&$0) }
             }

@@ -21,8 +21,18 @@ public final class JobContext {
     /// Each topic gets one copy of the record, however many handlers and windows set it aside.
     private var copiedTo: [String] = []
     private let job: StreamJob
+    private let warn: @Sendable (String) -> Void
+    /// When the round began, and the earliest time for the next warning, by this machine's clock.
+    private var roundStart: Int64 = 0
+    private var nextWarning: Int64 = 0
 
-    init(_ job: StreamJob) { self.job = job }
+    private static let warningIntervalMilliseconds: Int64 = 600_000
+    /// Clocks may differ by this much without a warning.
+    private static let clockSkewMilliseconds: Int64 = 60_000
+
+    init(_ job: StreamJob, warn: @escaping @Sendable (String) -> Void) {
+        (self.job, self.warn) = (job, warn)
+    }
 
     /// Appends a record to a topic, which must exist.
     ///
@@ -68,17 +78,31 @@ public final class JobContext {
     }
 
     func beginRound(at now: Int64) {
+        roundStart = now
         horizon = job.futureTolerance.map { now + $0.wholeMilliseconds } ?? .max
     }
 
     /// Copies a late record to the topic for those. Without that topic the record is dropped, unless
-    /// it is late because stream time is in the future.
+    /// it is late because stream time is past `horizon`.
     func setAside(in late: String?, by timers: Timers) throws {
+        warnIfInFuture(timers.now)
         if let late { return copy(to: late, at: timestamp) }
         guard timers.now > horizon else { return }
         try reject(
             "is late because an earlier one has moved stream time to \(timers.now), in the future; "
                 + "give the windows or the join a new name")
+    }
+
+    private func warnIfInFuture(_ streamTime: Int64) {
+        guard streamTime > roundStart + Self.clockSkewMilliseconds, roundStart >= nextWarning else {
+            return
+        }
+        nextWarning = roundStart + Self.warningIntervalMilliseconds
+        warn(
+            "the job \(job.name) treats records as late from offset \(record.offset) of "
+                + "\(topic)-\(record.partition) on, because an earlier one has moved stream time to "
+                + "\(streamTime), in the future; set the job's futureTolerance, and give the windows "
+                + "or the join a new name")
     }
 
     /// Sets the record aside if its time is past `horizon`, and returns whether it was.

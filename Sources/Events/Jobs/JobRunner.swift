@@ -29,9 +29,12 @@ final class JobRunner: Worker, @unchecked Sendable {
     private var steps = 0
     private var isRoundOver = false
 
-    init(_ job: StreamJob, inputs: [TopicFacts], _ logs: StateLogs?) {
+    init(
+        _ job: StreamJob, inputs: [TopicFacts], _ logs: StateLogs?,
+        warn: @escaping @Sendable (String) -> Void
+    ) {
         (self.job, facts, self.logs) = (job, inputs, logs)
-        context = JobContext(job)
+        context = JobContext(job, warn: warn)
     }
 
     var hasWork: Bool { shares.values.contains { $0.mayBeDue } }

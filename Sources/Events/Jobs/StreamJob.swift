@@ -45,12 +45,14 @@ public struct StreamJob: Sendable {
     /// it, such a record ends the run with `decodingFailed`, and is read again at the next one.
     public var deadLetters: String?
 
-    /// How far a record's timestamp may be ahead of this machine's clock; nil for no limit.
+    /// How far a record's timestamp may be ahead of this machine's clock. The default, nil, is no limit.
     ///
     /// Windows and joins do not take a record that is further ahead, because it would make all later
     /// records late. It goes to their topic for late records, or else to `deadLetters`. Without either,
     /// it ends the run with `invalidArgument`, and is read again at the next one.
-    public var futureTolerance: Duration? = .seconds(3600)
+    ///
+    /// Without a limit, the job warns when records are late because stream time is in the future.
+    public var futureTolerance: Duration?
 
     private(set) var inputs: [Input] = []
     private(set) var preparations: [(topic: String, step: RecordPreparation)] = []

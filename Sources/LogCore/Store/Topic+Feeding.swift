@@ -33,3 +33,8 @@ extension LogPartition {
         AppendWatch(partitions.map(\.core))
     }
 }
+
+extension LogStore {
+    /// Hands a reader's warning to `Options.onMessage`.
+    package func warn(_ message: String) { world.log(.warn, message) }
+}
