@@ -82,6 +82,24 @@ struct BackupSafetyTests {
         #expect(try LogStore.open(backup).topic("t").values == ["old", "only in the backup"])
     }
 
+    @Test(
+        "a store that has lost records does not replace the backup that has them",
+        arguments: [0, 1, 5])
+    func lostRecords(appends: Int) throws {
+        scene.directory.expectDamage()
+        try fill()
+        let size = try files.open(scene.path + segment, .read).size()
+        try store.topic("t").append("only in the backup")
+        try store.backup(to: backup)
+        try store.close()
+        try files.open(scene.path + segment, .readWrite).truncate(to: size)
+        let shorter = try LogStore.open(scene.path, world: scene.world)
+        for _ in 0..<appends { try shorter.topic("t").append("new") }
+        let error = storeError { try shorter.backup(to: backup) }
+        #expect(error?.description.contains("would lose records") == true)
+        #expect(try LogStore.open(backup).topic("t").values.last == "only in the backup")
+    }
+
     @Test("a store whose disk is put back does not replace a backup that has a newer topic")
     func olderDisk() throws {
         try store.createTopic("t").append("old")

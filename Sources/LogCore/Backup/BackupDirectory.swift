@@ -151,6 +151,19 @@ struct BackupDirectory {
         return manifest
     }
 
+    /// Where the last batch of a listed segment begins that its index names; zero if there is none.
+    func lastIndexedPosition(in segment: String, _ entries: [String: BackupManifest.Entry])
+        throws(FileError) -> Int
+    {
+        let index = String(segment.dropLast("log".utf8.count)) + "index"
+        let count = (entries[index]?.size ?? 0) / OffsetIndexEntry.size
+        guard count > 0 else { return 0 }
+        let bytes = try files.open(path + "/" + index, .read).read(
+            count: OffsetIndexEntry.size, at: (count - 1) * OffsetIndexEntry.size)
+        let position = Int(OffsetIndexEntry(from: bytes, at: 0).position)
+        return position > 0 && position < entries[segment]?.size ?? 0 ? position : 0
+    }
+
     func synchronizeDirectories(of manifest: BackupManifest) throws(FileError) {
         for name in Self.partitions(of: manifest).sorted() {
             try files.synchronizeDirectory(path + "/" + name)

@@ -122,7 +122,7 @@ struct BackupWriter {
         }
         let (log, offsets) = (name(.log), base..<max(base, partition.listing.end))
         let file = try files.open(source + "/" + log, .read)
-        let kept = try reusableBytes(of: log, index: name(.index), in: file, size: size)
+        let kept = try reusableBytes(of: log, in: file, size: size)
         if kept == nil, previous[log] != nil { try Self.verify(file, size: size, offsets: offsets) }
         if kept == size {
             keep(log)
@@ -154,18 +154,13 @@ struct BackupWriter {
     /// The name does not prove it, because compaction and a restored store reuse names. So this compares the
     /// headers of the last batches, which hold their offsets, times and checksums.
     private func reusableBytes(
-        of log: String, index: String, in file: any File, size: Int
+        of log: String, in file: any File, size: Int
     ) throws(FileError) -> Int? {
         guard let old = previous[log], old.size == size || (old.size < size && !old.isLinked),
             old.size > 0 || size == 0
         else { return nil }
-        var start = 0
-        if let count = previous[index].map({ $0.size / OffsetIndexEntry.size }), count > 0 {
-            let bytes = try files.open(target + "/" + index, .read).read(
-                count: OffsetIndexEntry.size, at: (count - 1) * OffsetIndexEntry.size)
-            let position = Int(OffsetIndexEntry(from: bytes, at: 0).position)
-            if position > 0, position < old.size { start = position }
-        }
+        let start = try BackupDirectory(path: target, files: files)
+            .lastIndexedPosition(in: log, previous)
         let copy = try files.open(target + "/" + log, .read)
         var copied = BatchScanner(file: copy, from: start, to: old.size)
         var original = BatchScanner(file: file, from: start, to: old.size)
