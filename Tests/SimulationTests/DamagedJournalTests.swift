@@ -108,7 +108,13 @@ struct DamagedJournalTests {
     }
 
     @Test("without any header it is kept")
-    func noHeader() throws { try requireKept(zeroed(0..<8192), ends: [1, 1]) }
+    func noHeader() throws {
+        let (disk, kept) = try requireKept(zeroed(0..<8192), ends: [1, 1])
+        guard case .root(_, let partitions) = try InspectionTarget(kept + "/", files: disk) else {
+            throw Violation("\(kept) cannot be read as a log directory")
+        }
+        #expect(partitions.isEmpty)
+    }
 
     @Test("a journal of version 1 is replayed")
     func version1() throws {

@@ -49,11 +49,17 @@ package enum InspectionTarget: Sendable {
             return .partition(InspectedPartition(directory: path))
         }
         let isRoot =
-            names.contains(where: isRootFile) ? true : try holdsLog(partitions, files)
+            names.contains(where: isRootFile) || isKeptJournal(path)
+            ? true : try holdsLog(partitions, files)
         guard isRoot else {
             return nil
         }
         return .root(path, partitions: partitions)
+    }
+
+    /// Whether the directory is named like a `KeptJournal`, which may have no partition.
+    package static func isKeptJournal(_ path: String) -> Bool {
+        path.split(separator: "/").last?.hasPrefix(JournalFile.directoryName + "-") == true
     }
 
     /// Whether one of the directories that could be partitions by their names is one.

@@ -55,6 +55,11 @@ struct DumpCommand {
         switch target {
         case .root(let path, let partitions):
             if showsAll { dumpFiles(in: path) { _ in true } }
+            if partitions.isEmpty, InspectionTarget.isKeptJournal(path) {
+                shell.errors.write(
+                    line: "apus: \(path) has nothing to print: the logs have all sound records of "
+                        + "the journal, unless the start has logged that they lack some")
+            }
             for partition in partitions where filter.admits(partition.partition) {
                 dump(partition, namesPartitions: true)
             }
