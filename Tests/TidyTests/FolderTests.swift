@@ -13,7 +13,7 @@ struct FolderTests {
             "Recovery", "Log", "Cleaner", "Directory",
         ],
         "Events": ["Values", "Backend", "Log", "State", "Work", "Jobs"],
-        "Archive": ["Formats", "Reading", "Uploading"],
+        "Archive": ["Formats", "Reading", "Uploading", "Verifying"],
         "LogInspection": ["Files", "Verify"],
         "LogCore": [
             "Records", "Catalog", "Logs", "KeyIndex", "Partitions", "Topics", "Reading", "Cursors",

@@ -8,7 +8,7 @@ internal import ApusRecordFormat
 /// even if it has appended others since, and it judges a backup that has no history.
 struct BackupComparison {
     let directory: BackupDirectory
-    /// The backup's files that are intact.
+    /// The backup's files that are intact, by their paths, which are ASCII.
     let entries: [String: BackupManifest.Entry]
 
     private var files: any FileSystem { directory.files }
