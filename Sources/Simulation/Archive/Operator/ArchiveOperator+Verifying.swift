@@ -77,7 +77,7 @@ extension ArchiveOperator {
         return try revisit(at: longest.broker, .skipLost) && lost.isEmpty ? [] : nil
     }
 
-    /// nil if the broker could not check or repair.
+    /// nil if the broker could not check or repair. If it says that the bucket is missing, that is created.
     private func ask(
         _ broker: Int32, to action: VerifyAction, _ offsets: Range<Int64>,
         _ subject: VerifyArchiveRequest
@@ -96,6 +96,7 @@ extension ArchiveOperator {
         lastObstacle =
             response.errorMessage ?? response.repairProblem ?? "error \(response.errorCode)"
         scene.trace?(.info, "the operator cannot \(action) at broker \(broker): \(lastObstacle)")
+        if Advice.all(in: lastObstacle).contains(.createBucket) { seed.check.bucket.exists = true }
         return nil
     }
 }
