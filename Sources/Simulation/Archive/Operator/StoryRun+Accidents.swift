@@ -181,6 +181,8 @@ extension StoryRun {
 
     /// Writes until there is such an object.
     private func prepare(_ object: OperatorStory.Object) throws(Violation) {
+        // The catalog before the newest must know the topics too.
+        if object == .catalog { try write(1) }
         try seed.persist("there is a \(object) to harm") { () throws(Violation) in
             if candidates(object).allSatisfy({ !$0.isEmpty }) { return true }
             try write(object == .page ? 8 : 1)
