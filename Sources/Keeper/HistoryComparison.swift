@@ -36,8 +36,7 @@ final class HistoryComparison {
 
     func run(_ done: @escaping (Outcome) -> Void) {
         let theirs = other.archivedPartitions(in: folder)
-        let tiered = image.topicsByName.filter { $0.archive != nil }
-            .flatMap { topic in topic.partitions.map { PartitionKey(topic.id, $0.index) } }
+        let tiered = image.topicsByName.filter { $0.archive != nil }.flatMap(\.partitionKeys)
         let lastOffsets = theirs.map { ($0.key, $0.archive.head.end.advanced(by: -1)) }
         let offsets = Dictionary(lastOffsets) { first, _ in first }
         LogSurvey.run(tiered, identifying: offsets, in: context.cluster, scope) { [self] logs in

@@ -140,6 +140,13 @@ struct CatalogTests {
         #expect(try cataloged([(1, (20, 20), 10)], ["remote.log.copy.disable": "true"]) == [1])
     }
 
+    @Test("offsets wait for the backlog of a topic that begins to be archived")
+    func backlog() throws {
+        let paused = try Self.plan(retention: -1, ["remote.log.copy.disable": "true"]).catalog
+        let rounds: [Round] = [(50, (200, 200), 100), (60, (210, 210), 200), (60, (210, 210), 210)]
+        #expect(try cataloged(rounds, after: paused) == [0, 50, 60])
+    }
+
     @Test("a new keeper goes on from the last catalog, unless an earlier release wrote it")
     func successor() throws {
         let round: [Round] = [(60, (200, 200), 100)]

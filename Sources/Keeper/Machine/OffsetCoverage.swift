@@ -57,14 +57,32 @@ package struct OffsetCoverage: Sendable {
     /// The oldest is first.
     private var waiting: [Survey] = []
     private var latest: [Catalog.Group] = []
+    /// The topics that the surveys have not waited for.
+    private var unarchived: Set<TopicID>
 
     /// - Parameter last: the cluster's newest catalog.
     package init(after last: Catalog?) {
         covered = last?.coversGroups == true ? last?.groups ?? [] : []
+        unarchived = (try? last?.image())?.unarchivedTopics ?? []
+    }
+
+    /// A topic that begins to be archived has a backlog, which may be the output of any surveyed offset.
+    private mutating func noteBacklogs(in image: MetadataImage) {
+        let joined = image.topicsByName.filter {
+            unarchived.contains($0.id) && image.isBeingArchived($0)
+        }
+        unarchived = image.unarchivedTopics
+        if joined.isEmpty { return }
+        if !covered.isEmpty { waiting.insert(Survey(groups: covered, needs: [:]), at: 0) }
+        covered = []
+        for place in waiting.indices {
+            for key in joined.flatMap(\.partitionKeys) { waiting[place].needs[key] = .unread }
+        }
     }
 
     /// Takes the offsets that the groups have now. The logs must be described after they were read.
     package mutating func add(_ groups: [Catalog.Group], in image: MetadataImage) {
+        noteBacklogs(in: image)
         latest = groups.sorted { $0.id.exact < $1.id.exact }
         if latest.isEmpty { (covered, waiting) = ([], []) }
         guard latest != waiting.last?.groups ?? covered, waiting.count < Self.waitingLimit else {
@@ -72,9 +90,7 @@ package struct OffsetCoverage: Sendable {
         }
         var survey = Survey(groups: latest, needs: [:])
         for topic in image.topicsByName where image.isBeingArchived(topic) {
-            for one in topic.partitions {
-                survey.needs[PartitionKey(topic.id, one.index)] = .unread
-            }
+            for key in topic.partitionKeys { survey.needs[key] = .unread }
         }
         waiting.append(survey)
     }
@@ -86,6 +102,7 @@ package struct OffsetCoverage: Sendable {
     ///   - logs: of those open partitions whose leaders have responded.
     ///   - image: the one that the catalog is made of.
     package mutating func advance(_ logs: [PartitionKey: DescribedLog], in image: MetadataImage) {
+        noteBacklogs(in: image)
         let archived = image.topicsByName.filter(image.isBeingArchived)
         let archives = Dictionary(archived.map { ($0.id, $0.archive) }) { first, _ in first }
         for key in openPartitions {
@@ -143,7 +160,15 @@ extension [Catalog.Group] {
     }
 }
 
+extension TopicImage {
+    var partitionKeys: [PartitionKey] { partitions.map { PartitionKey(id, $0.index) } }
+}
+
 extension MetadataImage {
+    fileprivate var unarchivedTopics: Set<TopicID> {
+        Set(topicsByName.filter { !isBeingArchived($0) }.map(\.id))
+    }
+
     /// Whether the topic's new records go to the bucket.
     func isBeingArchived(_ topic: TopicImage) -> Bool {
         let isPaused = configuration(of: ConfigResource(.topic, topic.name))[
