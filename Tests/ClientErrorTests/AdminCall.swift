@@ -113,6 +113,9 @@ struct AdminCall: Sendable {
         AdminCall(.describeLogDirs) { try check(await $0.logDirectories().failures) },
         AdminCall(.listConfigResources) { _ = try await $0.clientMetricsSubscriptions() },
         AdminCall(.manageArchive) { try check(await $0.archiveReports().failures) },
+        AdminCall(.verifyArchive, answers: [.requestTimedOut]) {
+            _ = try await $0.verifyArchive(VerifyArchiveRequest(), at: BrokerID(1))
+        },
         AdminCall(.describeQuorum) { _ = try await $0.quorum() },
         AdminCall(.unregisterBroker) { try await $0.unregister(BrokerID(2)) },
         AdminCall(.removeRaftVoter) { try await $0.removeVoter(BrokerID(2)) },
