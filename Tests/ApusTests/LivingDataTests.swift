@@ -31,7 +31,11 @@ internal import Testing
 
     @Test("without a coordinator, nothing is aborted as hanging, and its log is not deleted")
     func absentCoordinator() async throws {
-        let cluster = try await TemporaryCluster.start(settings: ["num.network.threads": "1"])
+        // The controller would otherwise add replicas to the topic.
+        let cluster = try await TemporaryCluster.start(settings: [
+            "num.network.threads": "1", "transaction.state.log.replication.factor": "1",
+            "transaction.state.log.min.isr": "1",
+        ])
         let address = cluster.nodes[0].bootstrapServers
         func run(_ line: String) async -> Outcome {
             await apus(line.split(separator: " ").map(String.init), at: address)

@@ -89,7 +89,8 @@ struct BackupSafetyTests {
         scene.directory.expectDamage()
         try fill()
         let size = try files.open(scene.path + segment, .read).size()
-        try store.topic("t").append("only in the backup")
+        // A later timestamp would roll the segment.
+        try store.topic("t").append("only in the backup", timestamp: 1)
         try store.backup(to: backup)
         try store.close()
         try files.open(scene.path + segment, .readWrite).truncate(to: size)

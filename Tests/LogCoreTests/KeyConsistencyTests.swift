@@ -57,6 +57,13 @@ struct KeyConsistencyTests {
                 try transaction.append(value, key: "b", to: second)
             }
         }
+        // The journal grows here, so that the transactions below write equally much.
+        let other = try store.createTopic("u", partitions: 2)
+        for _ in 0..<5 {
+            try store.transaction { transaction in
+                for index in 0..<2 { try transaction.append("x", to: other.partition(index)) }
+            }
+        }
         try transact("0")
         scene.faults.plan.withLock { $0.room = 100_000 }
         try transact("1")

@@ -58,7 +58,7 @@ struct BackupComparison {
             == read(name, in: partition.core.log.context.path, ifListed: false)
     }
 
-    /// By partition, the last of the backup's segments that is not empty.
+    /// By partition, the last of the backup's segments that is not empty. The names are ASCII.
     private var lastSegments: [String: String] {
         var found: [String: String] = [:]
         for (name, entry) in entries where name.hasSuffix(".log") && entry.size > 0 {
