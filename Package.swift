@@ -11,30 +11,269 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
 ]
 
-/// A module of the folder `Sources/<folder>`. SwiftPM refuses two targets of one name among all
-/// packages of a program, so each name but LogCore's begins with "Apus": a program that embeds the
-/// log may have a target `Server` or `Client` of its own.
-func module(_ folder: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target
-{
+/// The name of the target in a folder. SwiftPM refuses two targets of one name among all packages of
+/// a program, so a library's name begins with "Apus": a program that embeds the log may have a target
+/// `Server` or `Client` of its own. LogCore, the shipped programs and the tests keep their folders' names.
+func targetName(_ folder: String) -> String {
+    let name = String(folder.split(separator: "/").last!)
+    if name == "simulate" { return "ApusSimulate" }
+    if name == "wiregen" { return "ApusWiregen" }
+    if name == "LogCore" || name.first!.isLowercase || name.hasSuffix("Tests") { return name }
+    let isC = name.hasPrefix("C") && name.dropFirst().first!.isUppercase
+    return isC ? "CApus" + name.dropFirst() : "Apus" + name
+}
+
+func named(_ folders: [String]) -> [Target.Dependency] {
+    folders.map { .byName(name: targetName($0)) }
+}
+
+func cModule(_ folder: String) -> Target {
+    .target(name: targetName(folder), path: "Sources/\(folder)")
+}
+
+func systemLibrary(_ folder: String, package: String) -> Target {
+    .systemLibrary(
+        name: targetName(folder), path: "Sources/\(folder)", pkgConfig: package,
+        providers: [.apt(["\(package)-dev"])])
+}
+
+func module(_ folder: String, _ imports: [String], exclude: [String] = []) -> Target {
     .target(
-        name: "Apus\(folder)", dependencies: dependencies, path: "Sources/\(folder)",
+        name: targetName(folder), dependencies: named(imports), path: "Sources/\(folder)",
         exclude: ["README.md"] + exclude, swiftSettings: settings)
 }
 
-func executable(
-    _ name: String, _ dependencies: [Target.Dependency], path: String? = nil,
-    exclude: [String] = []
-) -> Target {
+/// An executable for those who work on Apus.
+func tool(_ folder: String, _ imports: [String]) -> Target {
     .executableTarget(
-        name: name, dependencies: dependencies, path: path, exclude: ["README.md"] + exclude,
+        name: targetName(folder), dependencies: named(imports), path: "Sources/\(folder)",
+        exclude: ["README.md"], swiftSettings: settings)
+}
+
+/// An executable that ships. It is linked so that it runs on an older glibc too.
+func program(_ folder: String, _ imports: [String]) -> Target {
+    tool(folder, imports + ["COldGlibc"])
+}
+
+func testSupport(_ folder: String, _ imports: [String]) -> Target {
+    .target(
+        name: targetName(folder), dependencies: named(imports), path: "Tests/\(folder)",
         swiftSettings: settings)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+func tests(_ folder: String, _ imports: [String], exclude: [String] = []) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies + ["ApusTestSupport"], exclude: exclude,
-        swiftSettings: settings)
+        name: targetName(folder), dependencies: named(imports + ["TestSupport"]),
+        path: "Tests/\(folder)", exclude: exclude, swiftSettings: settings)
 }
+
+/// The module graph, lowest first: each folder below `Sources`, with all that it imports.
+///
+/// A module imports only modules that stand before it, and the modules of a group stand together.
+/// `TidyTests` holds the sources to this list, and `scripts/picture` draws it.
+let sources: [Target] = [
+    cModule("Base/CPlatform"),
+    cModule("Base/CTLS"),
+    cModule("Base/COldGlibc"),
+    systemLibrary("Base/CZstd", package: "libzstd"),
+    systemLibrary("Base/CLZ4", package: "liblz4"),
+    cModule("Base/CAllocations"),
+    module("Base/Primitives", ["CPlatform"]),
+    module("Base/JSONText", ["Primitives"]),
+    module("Base/Patterns", []),
+    module("Base/Codecs", ["Primitives"]),
+    module("Base/JSON", ["Codecs"]),
+
+    module("Storage/RecordFormat", ["CLZ4", "CZstd", "Primitives"]),
+    module("Storage/LogEngine", ["Primitives", "RecordFormat"]),
+    module("Storage/LogInspection", ["LogEngine", "Primitives", "RecordFormat"]),
+    module("Storage/ObjectStorage", ["Primitives"]),
+    module("Storage/Archive", ["LogEngine", "ObjectStorage", "Primitives", "RecordFormat"]),
+
+    module(
+        "LogCore",
+        ["Archive", "Codecs", "LogEngine", "ObjectStorage", "Primitives", "RecordFormat"]),
+
+    module("Network/WireProtocol", ["Primitives"], exclude: ["Definitions"]),
+    module("Network/Networking", ["CPlatform", "CTLS", "Primitives"]),
+    module("Network/Security", ["CTLS", "JSONText", "Primitives"]),
+    module("Network/S3", ["JSONText", "Networking", "ObjectStorage", "Primitives", "Security"]),
+    module("Network/ZooKeeper", ["JSONText", "Networking", "Primitives"]),
+    module("Network/Connections", ["Networking", "Primitives", "Security", "WireProtocol"]),
+
+    module("Cluster/AccessControl", ["Primitives", "WireProtocol"]),
+    module("Cluster/Metadata", ["AccessControl", "Primitives", "RecordFormat", "WireProtocol"]),
+    module(
+        "Cluster/Settings", ["Metadata", "Networking", "Primitives", "RecordFormat", "Security"]),
+    module("Cluster/Balancing", ["Primitives"]),
+    module("Cluster/Health", ["Primitives", "WireProtocol"]),
+
+    module(
+        "Coordination",
+        [
+            "Balancing", "Connections", "LogEngine", "Metadata", "Networking", "Primitives",
+            "RecordFormat", "Security", "WireProtocol",
+        ]),
+    module(
+        "Replication",
+        [
+            "Archive", "Connections", "LogEngine", "Metadata", "Networking", "ObjectStorage",
+            "Primitives", "RecordFormat", "Settings", "WireProtocol",
+        ]),
+
+    module("Broker/GroupsAndTransactions", ["Metadata", "Patterns", "Primitives", "WireProtocol"]),
+    module(
+        "Broker/Requests",
+        [
+            "Connections", "Coordination", "GroupsAndTransactions", "LogEngine", "Metadata",
+            "Networking", "Patterns", "Primitives", "RecordFormat", "Replication", "Security",
+            "Settings", "WireProtocol",
+        ]),
+    module(
+        "Broker/Metrics",
+        [
+            "Archive", "Coordination", "GroupsAndTransactions", "LogEngine", "Metadata",
+            "Networking", "Primitives", "RecordFormat", "Replication", "Requests", "Settings",
+            "WireProtocol",
+        ]),
+    cModule("Broker/CConsolePage"),
+    module(
+        "Broker/Console",
+        [
+            "CConsolePage", "Health", "JSONText", "Networking", "Primitives", "RecordFormat",
+            "Security", "WireProtocol",
+        ], exclude: ["Page"]),
+    module(
+        "Broker/ClusterArchive",
+        [
+            "Archive", "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat",
+            "Settings", "WireProtocol",
+        ]),
+    module(
+        "Broker/Server",
+        [
+            "ClusterArchive", "Connections", "Console", "Coordination", "GroupsAndTransactions",
+            "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
+            "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
+            "WireProtocol", "ZooKeeper",
+        ]),
+
+    module(
+        "Clients/Client",
+        [
+            "Codecs", "Connections", "Health", "Networking", "Primitives", "RecordFormat",
+            "Security", "WireProtocol",
+        ]),
+
+    module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
+    module(
+        "Registry/SchemaClient",
+        ["Client", "Codecs", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
+    module("Registry/SchemaFoundation", ["JSONText", "Primitives", "SchemaClient", "Schemas"]),
+    module(
+        "Registry/Gateway",
+        [
+            "AccessControl", "Client", "JSONText", "Networking", "Primitives", "RecordFormat",
+            "Schemas", "Security", "WireProtocol",
+        ]),
+
+    module("Events/Events", ["Codecs", "LogCore", "Primitives"]),
+    module(
+        "Events/EventsClient",
+        ["Client", "Events", "LogCore", "Primitives", "RecordFormat", "WireProtocol"]),
+    module(
+        "Events/EventsNode",
+        ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
+
+    program("brokerd", ["Server"]),
+    program("controllerd", ["Server"]),
+    program("gatewayd", ["Gateway"]),
+    program(
+        "apus",
+        [
+            "Balancing", "Client", "Health", "JSONText", "LogEngine", "LogInspection", "Metadata",
+            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3", "SchemaClient",
+            "Schemas", "Security", "Settings", "WireProtocol", "ZooKeeper",
+        ]),
+
+    module(
+        "Development/Simulation",
+        [
+            "Archive", "CAllocations", "Client", "ClusterArchive", "Coordination", "Health",
+            "LogCore", "LogEngine", "Metadata", "Networking", "ObjectStorage", "Primitives",
+            "RecordFormat", "Server", "Settings", "WireProtocol",
+        ]),
+    tool(
+        "Development/simulate",
+        [
+            "Archive", "Gateway", "JSONText", "LogCore", "LogEngine", "Metadata", "Networking",
+            "ObjectStorage", "Primitives", "RecordFormat", "S3", "Schemas", "Security", "Server",
+            "Settings", "Simulation", "WireProtocol",
+        ]),
+    tool("Development/wiregen", []),
+]
+
+/// The folders below `Tests`. Each may also import what lies below the modules that it names.
+let testTargets: [Target] = [
+    testSupport("Support/TestSupport", []),
+    testSupport("Support/LogShapes", ["LogCore"]),
+    testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
+
+    tests("Base/PrimitivesTests", ["Primitives"]),
+    tests("Base/JSONTextTests", ["JSONText"]),
+    tests("Storage/RecordFormatTests", ["JSONText", "RecordFormat"]),
+    tests("Storage/ArchiveTests", ["LogShapes"]),
+    tests("LogCoreTests", ["JSON", "LogInspection", "LogShapes"]),
+    tests("Network/WireProtocolTests", ["WireProtocol", "wiregen"], exclude: ["Golden"]),
+    tests("Network/NetworkingTests", ["CTLS", "Networking"]),
+    tests("Network/SecurityTests", ["Security"]),
+    tests("Network/S3Tests", ["S3"]),
+    tests("Network/ZooKeeperSimulationTests", ["Simulation"]),
+    tests("Cluster/BalancingTests", ["Balancing"]),
+    tests(
+        "CoordinationTests", ["CAllocations", "Coordination", "GroupsAndTransactions"],
+        exclude: ["Quorum/Golden"]),
+    tests("ReplicationTests", ["Replication"]),
+    tests("Broker/ConsoleTests", ["Console"]),
+    tests("Broker/ClusterArchiveTests", ["BrokerHarness", "apus"]),
+    tests("Broker/ServerTests", ["LogShapes", "Server", "apus"]),
+    tests("Broker/TieringTests", ["Client", "Server"]),
+    tests("Clients/ClientTests", ["BrokerHarness", "JSON", "LogShapes"]),
+    tests("Clients/ClientErrorTests", ["Simulation"]),
+    tests("Registry/SchemaLanguageTests", ["Schemas"]),
+    tests("Registry/SchemasTests", ["Schemas"]),
+    tests(
+        "Registry/SchemaClientTests",
+        ["BrokerHarness", "EventsClient", "Gateway", "SchemaFoundation", "apus"]),
+    tests("Registry/GatewayHTTPTests", ["BrokerHarness", "Gateway"]),
+    tests("Registry/GatewayTests", ["BrokerHarness", "Gateway"]),
+    tests("Events/EventsTests", ["EventsNode", "LogShapes"]),
+    tests("ApusTests", ["BrokerHarness", "LogShapes", "apus"]),
+    tests(
+        "Development/SimulationTests", ["LogInspection", "Simulation"],
+        exclude: ["Quorum/Scenarios"]),
+    tests("Development/TidyTests", []),
+]
+
+/// Programs outside `Sources`.
+let others: [Target] = [
+    .executableTarget(
+        name: "ApusBenchmarks",
+        dependencies: named(["CPlatform", "CTLS", "EventsClient", "Server"]), path: "Benchmarks",
+        exclude: ["README.md", "RESULTS.md", "KAFKA.md", "quix_count.py"], swiftSettings: settings),
+    // What the interop suite runs as a user's program, so it sees only the public API.
+    .executableTarget(
+        name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/Support/ClientWorker",
+        packageAccess: false, swiftSettings: settings),
+    // An example of a package that would build the server again, for scripts/revenue-kills.
+    .executableTarget(
+        name: "ApusRevenue", dependencies: ["ApusEventsNode"],
+        path: "Examples/Nodes/Sources/Revenue", packageAccess: false, swiftSettings: settings),
+    // The tests of an example package. They run here because that package would build the server again.
+    .testTarget(
+        name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],
+        path: "Examples/Nodes/Tests/OrderTests", packageAccess: false, swiftSettings: settings),
+]
 
 let package = Package(
     name: "apus",
@@ -56,224 +295,7 @@ let package = Package(
         .executable(name: "wiregen", targets: ["ApusWiregen"]),
         .executable(name: "simulate", targets: ["ApusSimulate"]),
     ],
-    targets: [
-        .target(name: "CApusPlatform", path: "Sources/CPlatform"),
-        .target(name: "CApusTLS", path: "Sources/CTLS"),
-        .target(name: "CApusOldGlibc", path: "Sources/COldGlibc"),
-        .systemLibrary(
-            name: "CApusZstd", path: "Sources/CZstd", pkgConfig: "libzstd",
-            providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(
-            name: "CApusLZ4", path: "Sources/CLZ4", pkgConfig: "liblz4",
-            providers: [.apt(["liblz4-dev"])]),
-
-        module("Primitives", ["CApusPlatform"]),
-        module("RecordFormat", ["ApusPrimitives", "CApusZstd", "CApusLZ4"]),
-        module("Codecs", ["ApusPrimitives"]),
-        module("JSON", ["ApusCodecs"]),
-        module("JSONText", ["ApusPrimitives"]),
-        module("Patterns", []),
-        module("Schemas", ["ApusJSONText", "ApusPatterns", "ApusPrimitives"]),
-        module("LogEngine", ["ApusRecordFormat", "ApusPrimitives"]),
-        module("ObjectStorage", ["ApusPrimitives"]),
-        module("Archive", ["ApusLogEngine", "ApusObjectStorage"]),
-        module("LogInspection", ["ApusLogEngine"]),
-        .target(
-            name: "LogCore",
-            dependencies: [
-                "ApusArchive", "ApusObjectStorage", "ApusLogEngine", "ApusCodecs",
-                "ApusRecordFormat", "ApusPrimitives",
-            ],
-            exclude: ["README.md"], swiftSettings: settings),
-        module("WireProtocol", ["ApusPrimitives"], exclude: ["Definitions"]),
-        module("Balancing", ["ApusPrimitives"]),
-        module("Networking", ["ApusPrimitives", "CApusPlatform", "CApusTLS"]),
-        module("AccessControl", ["ApusWireProtocol", "ApusPrimitives"]),
-        module("Security", ["ApusJSONText", "ApusPrimitives", "CApusTLS"]),
-        module("S3", ["ApusObjectStorage", "ApusNetworking", "ApusSecurity", "ApusJSONText"]),
-        module("Requesting", ["ApusWireProtocol", "ApusSecurity", "ApusPrimitives"]),
-        module("Health", ["ApusWireProtocol", "ApusPrimitives"]),
-        .target(name: "CApusConsolePage", path: "Sources/CConsolePage"),
-        module(
-            "Console",
-            [
-                "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking", "ApusSecurity",
-                "ApusPrimitives", "ApusHealth", "CApusConsolePage",
-            ], exclude: ["Page"]),
-
-        // The server's libraries. Each may also import what lies below those that it names.
-        module("Metadata", ["ApusAccessControl", "ApusWireProtocol", "ApusRecordFormat"]),
-        module("Peers", ["ApusRequesting", "ApusNetworking"]),
-        module("ZooKeeper", ["ApusNetworking", "ApusSecurity"]),
-        module("Settings", ["ApusMetadata", "ApusNetworking", "ApusSecurity"]),
-        module("CoordinatorShards", ["ApusMetadata", "ApusPatterns"]),
-        module("Coordination", ["ApusBalancing", "ApusMetadata", "ApusPeers", "ApusLogEngine"]),
-        module("Replication", ["ApusMetadata", "ApusPeers", "ApusSettings", "ApusArchive"]),
-        module("Requests", ["ApusCoordination", "ApusReplication", "ApusCoordinatorShards"]),
-        module("Metrics", ["ApusRequests"]),
-        module("Keeper", ["ApusArchive", "ApusSettings"]),
-        module(
-            "Server",
-            ["ApusMetrics", "ApusKeeper", "ApusConsole", "ApusZooKeeper", "ApusS3", "LogCore"]),
-
-        .target(name: "CApusAllocations", path: "Sources/CAllocations"),
-        module(
-            "Simulation",
-            [
-                "ApusServer", "ApusCoordination", "LogCore", "ApusNetworking", "ApusWireProtocol",
-                "ApusRecordFormat", "ApusPrimitives", "CApusAllocations", "ApusClient",
-            ]),
-
-        module(
-            "Client",
-            [
-                "ApusWireProtocol", "ApusNetworking", "ApusSecurity", "ApusRecordFormat",
-                "ApusCodecs", "ApusPrimitives", "ApusHealth", "ApusRequesting",
-            ]),
-
-        module("Gateway", ["ApusClient", "ApusSchemas", "ApusJSONText", "ApusAccessControl"]),
-        module("SchemaClient", ["ApusClient", "ApusSchemas"]),
-        module("SchemaFoundation", ["ApusSchemaClient"]),
-
-        module("Events", ["LogCore"]),
-        module("EventsClient", ["ApusEvents", "ApusClient"]),
-        module("EventsNode", ["ApusEventsClient", "ApusServer"]),
-
-        executable("brokerd", ["ApusServer", "CApusOldGlibc"]),
-        executable("controllerd", ["ApusServer", "CApusOldGlibc"]),
-        executable("gatewayd", ["ApusGateway", "CApusOldGlibc"]),
-        executable("ApusWiregen", [], path: "Sources/wiregen"),
-        executable(
-            "apus",
-            [
-                "ApusClient", "ApusSecurity", "ApusLogInspection", "ApusWireProtocol",
-                "ApusRecordFormat", "ApusZooKeeper", "ApusSchemaClient", "ApusS3",
-                "ApusBalancing", "ApusHealth", "ApusSettings", "ApusPrimitives", "CApusOldGlibc",
-            ]),
-        executable(
-            "ApusSimulate",
-            [
-                "ApusSimulation", "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol",
-                "ApusSecurity", "ApusRecordFormat", "ApusS3",
-                "ApusPrimitives", "ApusSchemas", "ApusGateway",
-            ], path: "Sources/simulate"),
-        executable(
-            "ApusBenchmarks",
-            [
-                "ApusServer", "LogCore", "ApusNetworking", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives",
-                "CApusPlatform", "CApusTLS", "ApusEventsClient",
-            ],
-            path: "Benchmarks", exclude: ["RESULTS.md", "KAFKA.md", "quix_count.py"]),
-
-        .target(name: "ApusTestSupport", path: "Tests/TestSupport", swiftSettings: settings),
-        tests("PrimitivesTests", ["ApusPrimitives"]),
-        tests(
-            "SchemaLanguageTests",
-            ["ApusSchemas", "ApusPatterns", "ApusJSONText", "ApusPrimitives"]),
-        tests("SchemasTests", ["ApusSchemas", "ApusJSONText", "ApusPrimitives"]),
-        tests("JSONTextTests", ["ApusJSONText", "ApusPrimitives"]),
-        tests("RecordFormatTests", ["ApusJSONText", "ApusRecordFormat", "ApusPrimitives"]),
-        tests(
-            "WireProtocolTests", ["ApusWireProtocol", "ApusWiregen", "ApusPrimitives"],
-            exclude: ["Golden"]),
-        .target(
-            name: "ApusLogShapes", dependencies: ["LogCore", "ApusRecordFormat", "ApusPrimitives"],
-            path: "Tests/LogShapes", swiftSettings: settings),
-        tests(
-            "LogCoreTests",
-            [
-                "ApusLogShapes", "LogCore", "ApusLogInspection", "ApusJSON", "ApusRecordFormat",
-                "ApusPrimitives",
-            ]),
-        tests("ArchiveTests", ["ApusLogShapes", "ApusArchive", "LogCore"]),
-        tests("BalancingTests", ["ApusBalancing", "ApusPrimitives"]),
-        tests("NetworkingTests", ["ApusNetworking", "ApusPrimitives", "CApusTLS"]),
-        tests("S3Tests", ["ApusS3"]),
-        tests("SecurityTests", ["ApusSecurity", "ApusPrimitives"]),
-        tests(
-            "ConsoleTests",
-            [
-                "ApusConsole", "ApusWireProtocol", "ApusRecordFormat", "ApusNetworking",
-                "ApusSecurity", "ApusPrimitives", "ApusHealth",
-            ]),
-        tests("ReplicationTests", ["ApusReplication", "ApusPrimitives"]),
-        tests(
-            "CoordinationTests",
-            [
-                "ApusCoordination", "ApusCoordinatorShards", "ApusWireProtocol", "ApusRecordFormat",
-                "ApusPrimitives", "CApusAllocations",
-            ],
-            exclude: ["Quorum/Golden"]),
-        tests(
-            "ServerTests",
-            [
-                "apus", "ApusServer", "ApusCoordination", "LogCore", "ApusWireProtocol",
-                "ApusNetworking", "ApusSecurity", "ApusRecordFormat", "ApusPrimitives",
-                "ApusClient", "ApusLogShapes",
-            ]),
-        tests(
-            "SimulationTests",
-            [
-                "ApusSimulate", "ApusSimulation", "ApusCoordination", "ApusWireProtocol",
-                "ApusNetworking", "LogCore", "ApusLogInspection", "ApusRecordFormat",
-                "ApusPrimitives",
-            ],
-            exclude: ["Quorum/Scenarios"]),
-        .target(
-            name: "ApusBrokerHarness",
-            dependencies: [
-                "ApusServer", "ApusClient", "ApusWireProtocol", "ApusNetworking", "ApusPrimitives",
-                "ApusTestSupport",
-            ],
-            path: "Tests/BrokerHarness", swiftSettings: settings),
-        tests(
-            "ClientTests",
-            [
-                "ApusBrokerHarness", "ApusClient", "ApusJSON", "ApusWireProtocol",
-                "ApusNetworking", "ApusRecordFormat", "ApusPrimitives",
-                "ApusLogShapes", "LogCore", "ApusPeers", "ApusSecurity",
-            ]
-        ),
-        tests(
-            "ClientErrorTests",
-            [
-                "ApusClient", "ApusSimulation", "ApusWireProtocol", "ApusNetworking",
-                "ApusSecurity", "ApusRecordFormat", "ApusPrimitives",
-            ]),
-        tests(
-            "ApusTests",
-            [
-                "apus", "ApusBrokerHarness", "ApusClient", "ApusSecurity", "ApusWireProtocol",
-                "LogCore", "ApusLogShapes",
-                "ApusRecordFormat", "ApusPrimitives",
-            ]),
-        tests("ZooKeeperSimulationTests", ["ApusZooKeeper", "ApusSimulation"]),
-        tests("KeeperTests", ["ApusKeeper", "apus", "ApusBrokerHarness"]),
-        tests("TieringTests", ["ApusServer", "ApusClient"]),
-        tests("GatewayHTTPTests", ["ApusGateway", "ApusBrokerHarness"]),
-        tests("GatewayTests", ["ApusGateway", "ApusBrokerHarness"]),
-        tests(
-            "SchemaClientTests",
-            [
-                "apus", "ApusSchemaFoundation", "ApusEventsClient", "ApusGateway",
-                "ApusBrokerHarness",
-            ]),
-        tests("EventsTests", ["ApusEventsNode", "ApusLogShapes"]),
-        tests("TidyTests", []),
-        // What the interop suite runs as a user's program, so it sees only the public API.
-        .executableTarget(
-            name: "ApusClientWorker", dependencies: ["ApusClient"], path: "Tests/ClientWorker",
-            packageAccess: false, swiftSettings: settings),
-        // An example of a package that would build the server again, for scripts/revenue-kills.
-        .executableTarget(
-            name: "ApusRevenue", dependencies: ["ApusEventsNode"],
-            path: "Examples/Nodes/Sources/Revenue", packageAccess: false, swiftSettings: settings),
-        // The tests of an example package. They run here because that package would build the server again.
-        .testTarget(
-            name: "ApusExampleTests", dependencies: ["ApusServer", "LogCore"],
-            path: "Examples/Nodes/Tests/OrderTests", packageAccess: false, swiftSettings: settings),
-    ]
+    targets: sources + testTargets + others
 )
 
 // APUS_WITHOUT names targets and products to leave out, so that the scripts' builds compile only what they run.

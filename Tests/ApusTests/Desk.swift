@@ -1,5 +1,6 @@
 internal import ApusBrokerHarness
 internal import ApusPrimitives
+internal import ApusTestSupport
 internal import Foundation
 internal import Testing
 
@@ -9,8 +10,7 @@ internal import Testing
 struct Desk {
     enum Listener: Int { case plain, saslSSL, ssl, saslPlain, wrongName }
 
-    static let certificates =
-        URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../Certificates"
+    static let certificates = inRepository("Tests/Certificates")
     static let trust = "ssl.ca.location=\(certificates)/ca.pem"
     /// The settings of a user of PLAIN who has no rights yet.
     static let bob = [

@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 
 @Suite("Server-side assignors")

@@ -1,7 +1,7 @@
 import ApusPatterns
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("Patterns of topic names")
 struct ConsumerPatternTests {

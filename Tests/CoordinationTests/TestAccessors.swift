@@ -2,7 +2,7 @@ import ApusPatterns
 import ApusPrimitives
 import ApusWireProtocol
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 
 extension GroupShard {

@@ -2,7 +2,7 @@
 """Writes golden frames: what real clients send to a broker, and what it answers.
 
 A proxy stands between the clients and a brokerd that advertises the proxy's address. For each
-client one file is written, Tests/WireProtocolTests/Golden/<client>.frames, one frame a line:
+client one file is written, Tests/Network/WireProtocolTests/Golden/<client>.frames, one frame a line:
 
     <client> <request|response> <API key> <version> <hex of the frame, without its length>
 
@@ -30,7 +30,7 @@ from kafka import TopicPartition as KPTopicPartition
 from kafka.admin import ConfigResource as KPConfigResource
 from record import Record
 
-GOLDEN = Path(__file__).resolve().parent.parent / "WireProtocolTests" / "Golden"
+GOLDEN = Path(__file__).resolve().parent.parent / "Network" / "WireProtocolTests" / "Golden"
 BEARABLE = 2_000
 VERSIONS = ((0, 11), (1, 0), (2, 0), (2, 1), (2, 3), (2, 4), (2, 8), (3, 1), (3, 5), (3, 7), (4, 0))
 

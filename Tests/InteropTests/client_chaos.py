@@ -39,7 +39,7 @@ SETTINGS = {
 
 
 class SwiftPipeline(Pipeline):
-    """Its workers are processes of Tests/ClientWorker."""
+    """Its workers are processes of Tests/Support/ClientWorker."""
 
     def __init__(self, program: str, strategy: str, address: str, log: IO[bytes]) -> None:
         self.program, self.strategy = program, strategy
@@ -100,7 +100,7 @@ def try_out(trial: Trial) -> list[str]:
 
 def main() -> int:
     options = parser(__doc__)
-    options.add_argument("--worker", required=True, help="the program of Tests/ClientWorker")
+    options.add_argument("--worker", required=True, help="the program of Tests/Support/ClientWorker")
     options.add_argument("--strategy", choices=STRATEGIES, default=NEW_PROTOCOL)
     return Trial(options.parse_args(), SETTINGS).run(try_out)
 

@@ -111,7 +111,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--brokerd", required=True)
     parser.add_argument("--apus", required=True)
-    parser.add_argument("--worker", help="the program of Tests/ClientWorker; also measures `process`")
+    parser.add_argument("--worker", help="the program of Tests/Support/ClientWorker; also measures `process`")
     parser.add_argument("--rdkafka", default="rdkafka_performance", help="among librdkafka's examples")
     parser.add_argument("--megabytes", type=int, default=1000, help="of records in one run; 1000")
     parser.add_argument("--rounds", type=int, default=3, help="of which the best counts; 3")

@@ -23,7 +23,7 @@ PARTITIONS = 12
 class Member:
     """A process of `clients/member.py`, and what it has processed.
 
-    A `client` that is a path is the program of Tests/ClientWorker.
+    A `client` that is a path is the program of Tests/Support/ClientWorker.
     """
 
     def __init__(self, client, address, group, topic, strategy):

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import wire
 
-FOLDER = Path(__file__).resolve().parents[2] / "Sources/WireProtocol/Definitions"
+FOLDER = Path(__file__).resolve().parents[2] / "Sources/Network/WireProtocol/Definitions"
 #: Types of a fixed size, as `struct` names them.
 FIXED = {
     "int8": "b",

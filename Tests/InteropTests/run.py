@@ -13,7 +13,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/interop", description=__doc__)
     parser.add_argument("--brokerd", help="the brokerd to run")
     parser.add_argument("--apus", default="apus", help="the apus command; else that on PATH")
-    parser.add_argument("--worker", help="the program of Tests/ClientWorker")
+    parser.add_argument("--worker", help="the program of Tests/Support/ClientWorker")
     parser.add_argument("--bootstrap", metavar="HOST:PORT", help="use this running Kafka instead")
     parser.add_argument("--short", action="store_true", help="less data, fewer clients a case")
     parser.add_argument(

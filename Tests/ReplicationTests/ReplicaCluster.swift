@@ -1,7 +1,7 @@
+import ApusConnections
 import ApusLogEngine
 import ApusMetadata
 import ApusNetworking
-import ApusPeers
 import ApusPrimitives
 import ApusRecordFormat
 import ApusSettings

@@ -1,7 +1,7 @@
 internal import ApusBalancing
+internal import ApusConnections
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

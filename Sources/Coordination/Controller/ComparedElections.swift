@@ -1,5 +1,5 @@
+internal import ApusConnections
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

@@ -1,5 +1,5 @@
+internal import ApusConnections
 package import ApusMetadata
-internal import ApusPeers
 internal import ApusPrimitives
 package import ApusWireProtocol
 

@@ -1,5 +1,5 @@
+package import ApusConnections
 package import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 internal import ApusWireProtocol
 

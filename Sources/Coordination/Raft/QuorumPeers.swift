@@ -1,6 +1,6 @@
+package import ApusConnections
 package import ApusMetadata
 package import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 package import ApusRecordFormat
 internal import ApusWireProtocol

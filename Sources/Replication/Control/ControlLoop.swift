@@ -1,5 +1,5 @@
+internal import ApusConnections
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 
 /// The state that a broker's partitions share, and the loop that owns it. Any thread may send it an input.

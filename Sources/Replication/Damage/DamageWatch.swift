@@ -1,5 +1,5 @@
+package import ApusConnections
 internal import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
 

@@ -1,4 +1,4 @@
-internal import ApusPeers
+internal import ApusConnections
 internal import ApusPrimitives
 
 /// The fetchers of a broker: one for each broker that leads a partition that it follows. The control loop owns the

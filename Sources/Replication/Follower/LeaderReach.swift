@@ -1,6 +1,6 @@
+internal import ApusConnections
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusWireProtocol
 

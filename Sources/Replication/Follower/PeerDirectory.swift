@@ -1,6 +1,6 @@
+package import ApusConnections
 internal import ApusMetadata
 package import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 
 /// Connections to other brokers, by their ids, at the addresses that the metadata has now.

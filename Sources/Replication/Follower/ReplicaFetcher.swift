@@ -1,7 +1,7 @@
+internal import ApusConnections
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPeers
 internal import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol

@@ -1,7 +1,7 @@
+package import ApusConnections
 internal import ApusLogEngine
 package import ApusMetadata
 internal import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol

@@ -1,6 +1,6 @@
+package import ApusConnections
 internal import ApusMetadata
 internal import ApusNetworking
-package import ApusPeers
 package import ApusPrimitives
 package import ApusSettings
 internal import ApusWireProtocol

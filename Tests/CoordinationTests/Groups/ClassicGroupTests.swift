@@ -1,4 +1,4 @@
-import ApusCoordinatorShards
+import ApusGroupsAndTransactions
 import ApusPrimitives
 import ApusWireProtocol
 import CApusAllocations

@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 
 @Suite("Consumer groups")

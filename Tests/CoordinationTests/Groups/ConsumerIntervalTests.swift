@@ -2,7 +2,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 
 /// How often a consumer group's partitions are shared out (KIP-1263).

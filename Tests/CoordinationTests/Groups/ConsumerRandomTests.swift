@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 
 /// Consumers that come, go, pause and lose answers while topics and the coordinator change.

@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 /// Consumers of the new protocol around one coordinator, and the topics they read.
 final class ConsumerScenario {

@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("Committed offsets") struct GroupOffsetTests {
     private let day: Int64 = 24 * 3_600_000

@@ -3,7 +3,7 @@ import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("Consumer groups behave and are stored as in Kafka 4.3")
 struct KafkaConsumerGroupTests {

@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("Streams groups behave and are stored as in Kafka 4.3")
 struct KafkaStreamsGroupTests {

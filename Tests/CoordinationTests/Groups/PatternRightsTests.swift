@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("A pattern matches what its subscriber may describe")
 struct PatternRightsTests {

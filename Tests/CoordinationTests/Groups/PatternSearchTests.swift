@@ -2,7 +2,7 @@ import ApusPatterns
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 @testable import ApusMetadata
 @testable import ApusPrimitives
 

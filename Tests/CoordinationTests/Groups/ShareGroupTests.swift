@@ -4,7 +4,7 @@ import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("Members of share groups")
 struct ShareGroupTests {

@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("The assignor of streams groups")
 struct StickyTaskAssignorTests {

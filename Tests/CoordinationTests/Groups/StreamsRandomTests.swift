@@ -4,7 +4,7 @@ import ApusWireProtocol
 import Foundation
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 /// Threads of a few processes come, go, pause and lose responses. Meanwhile topics and the number of
 /// standbys change, the log refuses records, and the coordinator moves, also to a compacted log.

@@ -2,7 +2,7 @@ import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 /// A share partition with a log, a clock, and a share coordinator that responds when the test says so.
 final class SharePartitionFixture {

@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("A share partition agrees with a model that has one entry for each offset")
 struct SharePartitionModelTests {

@@ -3,7 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("A share partition lends records and takes acknowledgements") struct SharePartitionTests {
     private typealias Fixture = SharePartitionFixture

@@ -3,7 +3,7 @@ import ApusRecordFormat
 import ApusWireProtocol
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("The transactions' log that Kafka 3.9 wrote")
 struct KafkaTransactionLogTests {

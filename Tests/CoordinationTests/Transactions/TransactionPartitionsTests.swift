@@ -1,7 +1,7 @@
 import ApusPrimitives
 import Testing
 
-@testable import ApusCoordinatorShards
+@testable import ApusGroupsAndTransactions
 
 @Suite("The partitions of a transaction")
 struct TransactionPartitionsTests {

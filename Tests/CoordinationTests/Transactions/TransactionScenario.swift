@@ -1,4 +1,4 @@
-import ApusCoordinatorShards
+import ApusGroupsAndTransactions
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat

@@ -1,0 +1,111 @@
+internal import ApusGroupsAndTransactions
+internal import ApusMetadata
+internal import ApusNetworking
+internal import ApusPrimitives
+internal import ApusReplication
+internal import ApusWireProtocol
+
+/// The way to a `ShardDriver` from any thread. Each call becomes a job of the driver's `StepQueue`.
+final class ShardHandle<Shard: CoordinatorShard & ~Copyable>: Sendable {
+    typealias Step = ShardDriver<Shard>.Step
+
+    let partition: Partition
+    /// The one in which the shard is led here.
+    let generation: ReplicaGeneration
+    private let steps: StepQueue
+    private let driver: LoopBound<ShardDriver<Shard>>
+
+    init(
+        of partition: Partition, _ loader: ShardLoader<Shard>, steps: StepQueue,
+        topic: CoordinatorTopic, cluster: MetadataImage,
+        handleOrder: @escaping ShardLease<Shard>.OrderHandler
+    ) {
+        self.partition = partition
+        generation = partition.generation
+        self.steps = steps
+        driver = LoopBound(
+            ShardDriver(
+                of: partition, in: generation, loader, steps: steps, topic: topic,
+                cluster: cluster, handleOrder: handleOrder), on: steps)
+    }
+
+    /// Begins to load, and lets requests wait for that meanwhile. Once.
+    func start() { steps.run { [self] in driver.value.start() } }
+
+    /// Takes a step for a request. One of the step's answers is for the request: `answer` gets it,
+    /// or the reason why there is none, on any loop, maybe before this returns.
+    ///
+    /// - Parameter connection: of the request, if there is one.
+    func submit(
+        version: Int16, client: ShardClient, on connection: (any Connection)?,
+        step body: @escaping Step,
+        answer: @escaping @Sendable (Result<Shard.Answer, Refusal>) -> Void
+    ) {
+        // Away from its loop the connection is muted already, or the request's first step is over.
+        let held = connection?.loop.isCurrent == true ? connection : nil
+        steps.run(for: held) { [self] in driver.hotValue.accept(version, client, body, answer) }
+    }
+
+    /// Appends the marker that ends a transaction in this partition, and lets the shard know.
+    ///
+    /// - Parameters:
+    ///   - batch: with the marker alone.
+    ///   - done: called once, from any thread: when the marker is committed (nil), or will not be.
+    func appendMarker(
+        _ batch: Bytes, _ marker: AppendedMarker, _ done: @escaping @Sendable (Refusal?) -> Void
+    ) {
+        steps.run { [self] in driver.hotValue.appendMarker(batch, marker, done) }
+    }
+
+    /// Gives `body` an overview of the shard, on any loop; nil if it is not loaded.
+    func overview(_ body: @escaping @Sendable (Shard.Overview?) -> Void) {
+        steps.run { [self] in body(driver.value.overview) }
+    }
+
+    /// The cluster's topics, or settings that concern the shard, have changed.
+    func metadataChanged(_ image: MetadataImage) {
+        steps.run { [self] in driver.value.metadataChanged(image) }
+    }
+
+    /// Refuses everyone who waits, because the partition is led elsewhere or the broker stops.
+    func resign() { steps.run { [self] in driver.value.resign() } }
+}
+
+/// The way back to one load of a shard, from any thread. It does nothing once that load has been given up: the
+/// next load repeats the orders that are still open, and numbers them again.
+final class ShardLease<Shard: CoordinatorShard & ~Copyable>: Sendable {
+    /// Called by a job of the driver, when the records that the order rests on are committed.
+    typealias OrderHandler = @Sendable (Shard.Order, ShardLease<Shard>) -> Void
+
+    /// The leader epoch in which the shard is led here.
+    let epoch: LeaderEpoch
+    let scope: Scope
+    private let steps: StepQueue
+    private let driver: LoopBound<ShardDriver<Shard>>
+    private let handleOrder: OrderHandler
+
+    init(
+        _ driver: LoopBound<ShardDriver<Shard>>, on steps: StepQueue, in scope: Scope,
+        epoch: LeaderEpoch, handleOrder: @escaping OrderHandler
+    ) {
+        self.driver = driver
+        self.steps = steps
+        self.scope = scope
+        self.epoch = epoch
+        self.handleOrder = handleOrder
+    }
+
+    /// Takes a step that nobody waits for.
+    func perform(_ body: @escaping @Sendable (inout Shard, ShardTime) -> [Shard.Effect]) {
+        steps.run { [self] in if scope.isOpen { driver.hotValue.perform(body) } }
+    }
+
+    func run(_ job: @escaping @Sendable (ShardDriver<Shard>) -> Void) {
+        steps.run { [self] in if scope.isOpen { job(driver.hotValue) } }
+    }
+
+    /// Each order gets a job of its own, because thousands may be due at once.
+    func handle(_ order: Shard.Order) {
+        steps.run { [self] in if scope.isOpen { handleOrder(order, self) } }
+    }
+}

@@ -1,0 +1,210 @@
+internal import ApusGroupsAndTransactions
+internal import ApusLogEngine
+internal import ApusPrimitives
+internal import ApusRecordFormat
+internal import ApusReplication
+internal import ApusWireProtocol
+
+/// Dead letters that are still to be written, and how they are cut into record batches.
+///
+/// A letter has no copy of its record if that is too large for the topic, deleted or unreadable. Its
+/// message header says so. Waiting would not help, and would hold up the share partition. A compressed
+/// record that is too large without compression gets a compressed batch of its own.
+struct DeadLetterBatches: Sendable {
+    struct Batch: Sendable {
+        let bytes: Bytes
+        let letterCount: Int
+        let hasCopies: Bool
+    }
+
+    /// The records of one stored batch, by offset.
+    private struct Originals {
+        var records: [Offset: Record] = [:]
+        /// The last offset that they cover.
+        var last = Offset.none
+        var codec = Compression.none
+        /// Why an offset has no record.
+        var absence = "it is no longer in the log"
+    }
+
+    /// Upper bounds for the bytes of a batch's header, and for those that frame a record or a header.
+    private static let (batchOverhead, recordOverhead, headerOverhead) = (61, 28, 6)
+    /// How many records of a stored batch are kept at once.
+    private static let originalLimit: Int64 = 10_000
+
+    /// A copy cannot be decoded without these, which name the schemas of its key and value.
+    private static let schemaHeaders = [Bytes("__key_schema_id"), Bytes("__value_schema_id")]
+
+    private var letters: ArraySlice<DeadLetter>
+    private let key: SharePartitionKey
+    private let topic: String
+    private let source: Partition?
+    private let contentLimit: Int
+    /// The most bytes of a batch with one letter, and with several.
+    private var (singleLimit, batchLimit): (Int, Int)
+
+    /// - Parameters:
+    ///   - topic: the name of the key's topic.
+    ///   - source: nil if no copies are wanted.
+    ///   - limit: the largest batch that the dead-letter topic takes.
+    ///   - contentLimit: the bytes that a stored batch may expand to.
+    init(
+        _ letters: [DeadLetter], of key: SharePartitionKey, topic: String,
+        copiesFrom source: Partition?, limit: Int, contentLimit: Int
+    ) {
+        self.letters = letters.filter { $0.first <= $0.last }[...]
+        self.key = key
+        self.topic = topic
+        self.source = source
+        self.contentLimit = contentLimit
+        singleLimit = limit
+        batchLimit = min(limit, 256 << 10)
+    }
+
+    var isEmpty: Bool { letters.isEmpty }
+
+    /// The same letters, cut so that the first batch is smaller than `refused`; nil if it cannot be.
+    func smaller(than refused: Batch) -> Self? {
+        var smaller = self
+        if refused.letterCount > 1 {
+            smaller.batchLimit = refused.bytes.count / 2
+        } else if refused.hasCopies {
+            smaller.singleLimit = refused.bytes.count - 1
+        } else {
+            return nil
+        }
+        return smaller
+    }
+
+    /// The next batch, and the letters after it. Blocks on the disk.
+    ///
+    /// - Precondition: not `isEmpty`.
+    func next(at now: Timestamp) throws(Refusal) -> (Batch, rest: Self) {
+        var (rest, originals) = (self, Originals())
+        var builder = RecordBatchBuilder()
+        var (count, hasCopies) = (0, false)
+        while let letter = rest.letters.first {
+            if let source, letter.first > originals.last || count == 0 {
+                do throws(Refusal) { originals = try read(source, from: letter.first) } catch {
+                    // The letters so far need not wait for it.
+                    if count > 0 { break }
+                    throw error
+                }
+            }
+            var original = originals.records[letter.first]
+            var headers = headers(
+                of: letter, notCopied: source != nil && original == nil ? originals.absence : nil)
+            headers += original?.headers.filter { Self.schemaHeaders.contains($0.key) } ?? []
+            if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
+                if originals.codec != .none, count > 0 { break }
+                if let bytes = compressed(original, headers, like: originals.codec, at: now) {
+                    rest.dropFirst()
+                    return (Batch(bytes: bytes, letterCount: 1, hasCopies: true), rest)
+                }
+                original = nil
+                headers = self.headers(of: letter, notCopied: "it is too large for this topic")
+            }
+            if count > 0, builder.sizeInBytes + Self.size(original, headers) > batchLimit { break }
+            builder.append(
+                timestamp: now, key: original?.key, value: original?.value, headers: headers)
+            count += 1
+            hasCopies = hasCopies || original != nil
+            rest.dropFirst()
+            // Letters need not be in order.
+            if let next = rest.letters.first, next.first <= letter.first { originals = Originals() }
+        }
+        do throws(CompressionError) {
+            return (
+                Batch(bytes: try builder.build(), letterCount: count, hasCopies: hasCopies), rest
+            )
+        } catch {
+            throw Refusal(.unknownServerError, "\(error)")
+        }
+    }
+
+    private mutating func dropFirst() {
+        guard let letter = letters.first else { return }
+        if letter.first < letter.last {
+            letters[letters.startIndex].first = letter.first.advanced(by: 1)
+        } else {
+            letters.removeFirst()
+        }
+    }
+
+    /// A batch of one letter, if the record was compressed and it fits. The producer may have compressed
+    /// harder than this broker does, so zstd is tried too.
+    private func compressed(
+        _ original: Record?, _ headers: [RecordHeader], like codec: Compression, at now: Timestamp
+    ) -> Bytes? {
+        if codec == .none { return nil }
+        for candidate in codec == .zstd ? [codec] : [codec, .zstd] {
+            var builder = RecordBatchBuilder(compression: candidate)
+            builder.append(
+                timestamp: now, key: original?.key, value: original?.value, headers: headers)
+            if let bytes = try? builder.build(), bytes.count <= singleLimit { return bytes }
+        }
+        return nil
+    }
+
+    /// Of the letter for `letter.first`. The names and the first two causes are Kafka's.
+    private func headers(of letter: DeadLetter, notCopied reason: String?) -> [RecordHeader] {
+        var message =
+            switch letter.cause {
+            case .rejected: "Offset rejected by client."
+            case .deliveryLimit: "Offset delivery count exceeded the threshold."
+            case .deleted: "Offset was deleted before it could be delivered again."
+            }
+        if let reason { message += " The record was not copied: \(reason)." }
+        return [
+            ("topic", topic), ("partition", "\(key.partition.rawValue)"),
+            ("offset", "\(letter.first.rawValue)"), ("group", key.group.text),
+            ("delivery.count", "\(letter.deliveryCount)"), ("message", message),
+        ].map { RecordHeader("__dlq.errors.\($0)", Bytes($1)) }
+    }
+
+    private static func size(_ original: Record?, _ headers: [RecordHeader]) -> Int {
+        let copy = (original?.key?.count ?? 0) + (original?.value?.count ?? 0)
+        return headers.reduce(recordOverhead + copy) {
+            $0 + headerOverhead + $1.key.count + ($1.value?.count ?? 0)
+        }
+    }
+
+    /// Reads the stored batch that has the offset, or the next one.
+    private func read(_ source: Partition, from offset: Offset) throws(Refusal) -> Originals {
+        var originals = Originals(last: offset)
+        let bytes: Bytes
+        do {
+            let read = try source.read(
+                from: offset, isolation: .uncommitted, maxBytes: 1, minOneBatch: true)
+            guard let region = read.slice.region else {
+                if read.isArchived {
+                    throw Refusal(.offsetNotAvailable, "offset \(offset) waits for the bucket")
+                }
+                // A new leader's high watermark may still be below records that were delivered.
+                if offset < read.highWatermark { return originals }
+                throw Refusal(.offsetNotAvailable, "offset \(offset) is not committed here yet")
+            }
+            bytes = try region.file.read(count: region.count, at: region.position)
+        } catch let refusal as Refusal {
+            guard refusal.code == .offsetOutOfRange else { throw refusal }
+            return originals
+        } catch {
+            throw Refusal(.kafkaStorageError, "\(error)")
+        }
+        do throws(BatchError) {
+            var batches = RecordBatches(bytes)
+            guard let batch = try batches.next() else { return originals }
+            try batch.validate(from: .log)
+            let last = min(batch.header.lastOffset, offset.advanced(by: Self.originalLimit))
+            (originals.last, originals.codec) = (max(offset, last), batch.header.compression)
+            if batch.header.attributes.isControl { return originals }
+            var cursor = try batch.records(decompressionLimit: contentLimit)
+            while let record = try cursor.next(), record.offset <= last {
+                if record.offset >= offset { originals.records[record.offset] = record }
+            }
+        } catch {
+            originals.absence = "its batch cannot be read"
+        }
+        return originals
+    }
+}
