@@ -96,15 +96,18 @@ let sources: [Target] = [
 
     module("Network/WireProtocol", ["Primitives"], exclude: ["Definitions"]),
     module("Network/Networking", ["CPlatform", "CTLS", "Primitives"]),
+    module("Network/HTTP", ["Networking", "Primitives"]),
     module("Network/Security", ["CTLS", "JSONText", "Primitives"]),
-    module("Network/S3", ["JSONText", "Networking", "ObjectStorage", "Primitives", "Security"]),
+    module(
+        "Network/S3", ["HTTP", "JSONText", "Networking", "ObjectStorage", "Primitives", "Security"]),
     module("Network/ZooKeeper", ["JSONText", "Networking", "Primitives"]),
     module("Network/Connections", ["Networking", "Primitives", "Security", "WireProtocol"]),
 
     module("Cluster/AccessControl", ["Primitives", "WireProtocol"]),
     module("Cluster/Metadata", ["AccessControl", "Primitives", "RecordFormat", "WireProtocol"]),
     module(
-        "Cluster/Settings", ["Metadata", "Networking", "Primitives", "RecordFormat", "Security"]),
+        "Cluster/Settings",
+        ["HTTP", "Metadata", "Networking", "Primitives", "RecordFormat", "Security"]),
     module("Cluster/Balancing", ["Primitives"]),
     module("Cluster/Health", ["Primitives", "WireProtocol"]),
 
@@ -125,14 +128,14 @@ let sources: [Target] = [
     module(
         "Broker/Requests",
         [
-            "Connections", "Coordination", "GroupsAndTransactions", "LogEngine", "Metadata",
+            "Connections", "Coordination", "GroupsAndTransactions", "HTTP", "LogEngine", "Metadata",
             "Networking", "Patterns", "Primitives", "RecordFormat", "Replication", "Security",
             "Settings", "WireProtocol",
         ]),
     module(
         "Broker/Metrics",
         [
-            "Archive", "Coordination", "GroupsAndTransactions", "LogEngine", "Metadata",
+            "Archive", "Coordination", "GroupsAndTransactions", "HTTP", "LogEngine", "Metadata",
             "Networking", "Primitives", "RecordFormat", "Replication", "Requests", "Settings",
             "WireProtocol",
         ]),
@@ -140,8 +143,8 @@ let sources: [Target] = [
     module(
         "Broker/Console",
         [
-            "CConsolePage", "Health", "JSONText", "Networking", "Primitives", "RecordFormat",
-            "Security", "WireProtocol",
+            "CConsolePage", "HTTP", "Health", "JSONText", "Networking", "Primitives",
+            "RecordFormat", "Security", "WireProtocol",
         ], exclude: ["Page"]),
     module(
         "Broker/ClusterArchive",
@@ -153,7 +156,7 @@ let sources: [Target] = [
         "Broker/Server",
         [
             "ClusterArchive", "Connections", "Console", "Coordination", "GroupsAndTransactions",
-            "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
+            "HTTP", "LogCore", "LogEngine", "Metadata", "Metrics", "Networking", "ObjectStorage",
             "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
             "WireProtocol", "ZooKeeper",
         ]),
@@ -161,20 +164,20 @@ let sources: [Target] = [
     module(
         "Clients/Client",
         [
-            "Codecs", "Connections", "Health", "Networking", "Primitives", "RecordFormat",
+            "Codecs", "Connections", "HTTP", "Health", "Networking", "Primitives", "RecordFormat",
             "Security", "WireProtocol",
         ]),
 
     module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
     module(
         "Registry/SchemaClient",
-        ["Client", "Codecs", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
+        ["Client", "Codecs", "HTTP", "JSONText", "Networking", "Primitives", "Schemas", "Security"]),
     module("Registry/SchemaFoundation", ["JSONText", "Primitives", "SchemaClient", "Schemas"]),
     module(
         "Registry/Gateway",
         [
-            "AccessControl", "Client", "JSONText", "Networking", "Primitives", "RecordFormat",
-            "Schemas", "Security", "WireProtocol",
+            "AccessControl", "Client", "HTTP", "JSONText", "Networking", "Primitives",
+            "RecordFormat", "Schemas", "Security", "WireProtocol",
         ]),
 
     module("Events/Events", ["Codecs", "LogCore", "Primitives"]),
@@ -206,9 +209,9 @@ let sources: [Target] = [
     tool(
         "Development/simulate",
         [
-            "Archive", "Gateway", "JSONText", "LogCore", "LogEngine", "Metadata", "Networking",
-            "ObjectStorage", "Primitives", "RecordFormat", "S3", "Schemas", "Security", "Server",
-            "Settings", "Simulation", "WireProtocol",
+            "Archive", "Gateway", "HTTP", "JSONText", "LogCore", "LogEngine", "Metadata",
+            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3", "Schemas",
+            "Security", "Server", "Settings", "Simulation", "WireProtocol",
         ]),
     tool("Development/wiregen", []),
 ]
@@ -225,7 +228,7 @@ let testTargets: [Target] = [
     tests("Storage/ArchiveTests", ["LogShapes"]),
     tests("LogCoreTests", ["JSON", "LogInspection", "LogShapes"]),
     tests("Network/WireProtocolTests", ["WireProtocol", "wiregen"], exclude: ["Golden"]),
-    tests("Network/NetworkingTests", ["CTLS", "Networking"]),
+    tests("Network/NetworkingTests", ["CTLS", "HTTP"]),
     tests("Network/SecurityTests", ["Security"]),
     tests("Network/S3Tests", ["S3"]),
     tests("Network/ZooKeeperSimulationTests", ["Simulation"]),

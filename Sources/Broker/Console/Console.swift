@@ -1,3 +1,4 @@
+package import ApusHTTP
 internal import ApusJSONText
 package import ApusNetworking
 package import ApusPrimitives

@@ -1,5 +1,6 @@
+package import ApusHTTP
 internal import ApusJSONText
-package import ApusNetworking
+internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity
 

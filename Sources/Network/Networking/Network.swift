@@ -263,3 +263,9 @@ package enum NetworkError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 }
+
+/// The reasons for the end of a connection that a handler may have to recognise.
+package enum CloseReasons {
+    /// The peer has ended the stream in good order.
+    package static let byPeer = "closed by the peer"
+}

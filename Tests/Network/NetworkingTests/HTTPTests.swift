@@ -2,6 +2,7 @@ import ApusPrimitives
 import ApusTestSupport
 import Testing
 
+@testable import ApusHTTP
 @testable import ApusNetworking
 
 @Suite("Fetching a document") struct HTTPTests {

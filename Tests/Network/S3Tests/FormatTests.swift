@@ -1,3 +1,4 @@
+import ApusHTTP
 import ApusNetworking
 import ApusPrimitives
 import Testing

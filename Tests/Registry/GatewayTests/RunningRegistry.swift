@@ -4,6 +4,7 @@ import ApusJSONText
 import ApusPrimitives
 
 @testable import ApusGateway
+@testable import ApusHTTP
 @testable import ApusNetworking
 
 /// A registry on a broker of this process. Requests go straight to its routes.

@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusEventsClient
+import ApusHTTP
 import ApusNetworking
 import ApusSchemaClient
 import ApusSchemas

@@ -1,4 +1,5 @@
 import ApusClient
+import ApusHTTP
 import ApusJSONText
 import ApusNetworking
 import ApusPrimitives

@@ -1,4 +1,5 @@
 internal import ApusConsole
+internal import ApusHTTP
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives

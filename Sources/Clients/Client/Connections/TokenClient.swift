@@ -1,3 +1,4 @@
+internal import ApusHTTP
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSecurity

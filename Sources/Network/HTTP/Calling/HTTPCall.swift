@@ -1,3 +1,4 @@
+internal import ApusNetworking
 package import ApusPrimitives
 
 /// A request for `HTTPClient` to send. It may hold credentials, so it does not print.

@@ -1,3 +1,4 @@
+package import ApusNetworking
 internal import ApusPrimitives
 
 /// An HTTP/1.1 client on one event loop. It keeps connections for later calls, and follows no redirect.

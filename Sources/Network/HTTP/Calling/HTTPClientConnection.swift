@@ -1,3 +1,4 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 
 /// One connection of an `HTTPClient`, which carries one call after another. For its loop only.
@@ -190,7 +191,7 @@ final class HTTPClientConnection: ConnectionHandler {
 
     func closed(_: any Connection, reason: String) {
         if phase == .closed { return }
-        if let reply = parser.takeClose(isOrderly: reason == SocketConnection.closedByPeer) {
+        if let reply = parser.takeClose(isOrderly: reason == CloseReasons.byPeer) {
             return complete(reply)
         }
         wasClosedUnanswered = !hasReceived

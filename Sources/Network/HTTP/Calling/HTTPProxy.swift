@@ -1,3 +1,4 @@
+internal import ApusNetworking
 internal import ApusPrimitives
 
 /// The proxy that `HTTPS_PROXY` names, with the exceptions of `NO_PROXY`. Only `https` goes through it, in a tunnel

@@ -1,3 +1,4 @@
+package import ApusNetworking
 package import ApusPrimitives
 
 /// An address of a token issuer, with the TLS settings for it.

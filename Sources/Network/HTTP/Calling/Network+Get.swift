@@ -1,3 +1,4 @@
+package import ApusNetworking
 package import ApusPrimitives
 
 /// The body of a POST, and the credentials that go with it.

@@ -1,3 +1,4 @@
+package import ApusNetworking
 package import ApusPrimitives
 
 /// The server's side of one HTTP connection, which must be without framing.

@@ -1,3 +1,4 @@
+package import ApusNetworking
 package import ApusPrimitives
 
 /// One request that a service has taken over. Its body and the response flow in pieces, both at once, and each only

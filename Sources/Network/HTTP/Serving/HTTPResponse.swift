@@ -1,3 +1,4 @@
+internal import ApusNetworking
 package import ApusPrimitives
 
 /// A response body that is produced piece by piece, so that a long one is never in memory as a whole.

@@ -1,3 +1,5 @@
+package import ApusNetworking
+
 /// What an HTTP listener serves. Called on the connection's loop.
 package protocol HTTPService: Sendable {
     /// A request with a longer body is refused, unless the service takes it over.

@@ -21,9 +21,6 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
         case closed
     }
 
-    /// The reason given when the peer has ended the stream in good order.
-    static let closedByPeer = "closed by the peer"
-
     let id: UInt64
     let peer: String
     let peerAddress: String
@@ -237,7 +234,7 @@ final class SocketConnection: Connection, ReadinessSource, @unchecked Sendable {
     func inputEnded() {
         finish(
             frames.isBetweenFrames
-                ? Self.closedByPeer : "closed by the peer in the middle of a frame")
+                ? CloseReasons.byPeer : "closed by the peer in the middle of a frame")
     }
 
     func endIfNothingIsOwed() {

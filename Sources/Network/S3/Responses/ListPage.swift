@@ -1,3 +1,4 @@
+internal import ApusHTTP
 internal import ApusNetworking
 package import ApusObjectStorage
 package import ApusPrimitives

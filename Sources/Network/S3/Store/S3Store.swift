@@ -1,3 +1,4 @@
+internal import ApusHTTP
 package import ApusNetworking
 @_exported public import ApusObjectStorage
 package import ApusPrimitives

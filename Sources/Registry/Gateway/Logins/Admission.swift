@@ -1,5 +1,6 @@
 internal import ApusAccessControl
 internal import ApusClient
+internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives

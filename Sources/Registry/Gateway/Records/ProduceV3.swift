@@ -1,4 +1,5 @@
 internal import ApusClient
+internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives

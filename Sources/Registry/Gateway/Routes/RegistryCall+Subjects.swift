@@ -1,5 +1,5 @@
+internal import ApusHTTP
 internal import ApusJSONText
-internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSchemas
 

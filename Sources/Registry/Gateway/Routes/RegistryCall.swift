@@ -1,3 +1,4 @@
+internal import ApusHTTP
 internal import ApusJSONText
 internal import ApusNetworking
 internal import ApusPrimitives

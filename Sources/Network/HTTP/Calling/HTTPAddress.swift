@@ -1,3 +1,5 @@
+package import ApusNetworking
+
 /// An `http://` or `https://` URL.
 package struct HTTPAddress: Hashable, Sendable {
     package let endpoint: Endpoint
