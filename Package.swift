@@ -81,6 +81,7 @@ let sources: [Target] = [
     module("Base/Primitives", ["CPlatform"]),
     module("Base/JSONText", ["Primitives"]),
     module("Base/Patterns", []),
+    module("Base/Arguments", ["Primitives"]),
     module("Base/Codecs", ["Primitives"]),
     module("Base/JSON", ["Codecs"]),
 
@@ -194,9 +195,9 @@ let sources: [Target] = [
     program(
         "apus",
         [
-            "Balancing", "Client", "Health", "JSONText", "LogEngine", "LogInspection", "Metadata",
-            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3", "SchemaClient",
-            "Schemas", "Security", "Settings", "WireProtocol", "ZooKeeper",
+            "Arguments", "Balancing", "Client", "Health", "JSONText", "LogEngine", "LogInspection",
+            "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3",
+            "SchemaClient", "Schemas", "Security", "Settings", "WireProtocol", "ZooKeeper",
         ]),
 
     module(

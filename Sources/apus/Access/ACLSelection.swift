@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusClient
 
 /// The rules that a command line of `apus acl` names. What it leaves out is open, as in a filter.

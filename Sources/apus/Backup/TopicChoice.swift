@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import Glibc
 
 /// The topics that `--topic` and `--exclude-topic` choose, by names and glob patterns.

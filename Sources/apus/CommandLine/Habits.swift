@@ -1,3 +1,5 @@
+internal import ApusArguments
+
 /// Turns what people type for kcat and Kafka's scripts into the words of `apus`.
 enum Habits {
     private static let words = [

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 internal import ApusSecurity
 

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 
 /// `apus dev`: runs a command with a broker of its own.

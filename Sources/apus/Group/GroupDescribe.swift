@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusClient
 internal import ApusHealth
 internal import ApusPrimitives

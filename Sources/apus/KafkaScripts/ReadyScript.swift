@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusClient
 
 /// `cub kafka-ready` and `ub kafka-ready`, the health check of Confluent's images.

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusLogEngine
 internal import ApusLogInspection
 internal import ApusPrimitives

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusSettings

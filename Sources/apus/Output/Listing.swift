@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 
 /// The columns of a list. One description serves for the table, for JSON and for sorting.

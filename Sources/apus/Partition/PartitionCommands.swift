@@ -1,3 +1,5 @@
+internal import ApusArguments
+
 /// `apus partition`: where partitions lie, and who leads them.
 enum PartitionCommands {
     static var family: CommandFamily {

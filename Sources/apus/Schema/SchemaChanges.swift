@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusJSONText
 internal import ApusSchemaClient
 internal import ApusSchemas
