@@ -220,6 +220,7 @@ let sources: [Target] = [
 /// The folders below `Tests`. Each may also import what lies below the modules that it names.
 let testTargets: [Target] = [
     testSupport("Support/TestSupport", []),
+    testSupport("Support/TestDoubles", ["ObjectStorage"]),
     testSupport("Support/LogShapes", ["LogCore"]),
     testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
 
