@@ -59,7 +59,7 @@ enum Simulate {
         }
     }
 
-    /// Prints each race, the kind of seed that searches for it, and whether seeds are known to find it.
+    /// Prints each race, the kind of seed that searches for it, and whether seeds find it or it is scripted.
     private static func listRaces() -> Bool {
         for race in Sabotage.allCases where race.isRace {
             let subject: SeedSubject =
@@ -68,7 +68,7 @@ enum Simulate {
                 case .releaseAfterReopening: .shares
                 default: .cluster
                 }
-            print(race.rawValue, subject.rawValue, race.isTooRareForSeeds ? "rare" : "found")
+            print(race.rawValue, subject.rawValue, race.isScripted ? "scripted" : "found")
         }
         return true
     }

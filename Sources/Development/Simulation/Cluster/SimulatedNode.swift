@@ -372,7 +372,8 @@ final class SimulatedNode: @unchecked Sendable {
     }
 
     /// Its process's event loops. The last one is the quorum's.
-    var loopCount: Int { run?.network.allLoops.count ?? 0 }
+    var loops: [SimulatedLoop] { run?.network.allLoops ?? [] }
+    var loopCount: Int { loops.count }
 
     /// One event loop of its process stands still until `repair`.
     func stall(loop index: Int) {

@@ -24,6 +24,8 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
     private var continuation: Agenda.Job?
     /// Where the running thread last could have paused.
     private var lastPlace = 0
+    /// The lock that the running thread took last.
+    private var lastLock: LockUse?
     /// The thread that pauses for a time. Others may wait until it is over.
     private var paused: SimulatedThread?
     /// Whether the job that runs may stall. One that has slept does not.
@@ -43,7 +45,7 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         in lane: BackgroundLane?, _ body: () -> Void, then continuation: @escaping Agenda.Job
     ) -> MonotonicTime? {
         let held = HeldLocks.current
-        (held.scheduler, self.continuation, lastPlace) = (self, continuation, 0)
+        (held.scheduler, self.continuation, lastPlace, lastLock) = (self, continuation, 0, nil)
         mayStall = lane.map(plan.mayStall) ?? false
         agenda.clock.beginOwnTime()
         body()
@@ -63,12 +65,12 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
 
     /// Runs `sleep`, during which the calling thread keeps its locks.
     func whileAsleep(_ thread: SimulatedThread, _ sleep: () -> Void) {
-        let place = lastPlace
+        let (place, lock) = (lastPlace, lastLock)
         mayStall = false
         sleepers.append(Sleeper(thread: thread, locks: HeldLocks.current.locks))
         sleep()
         sleepers.removeAll { $0.thread === thread }
-        lastPlace = place
+        (lastPlace, lastLock) = (place, lock)
     }
 
     // MARK: Inputs
@@ -77,8 +79,10 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         // No thread pauses while it holds these, so there is nothing to wait for.
         if use.rank > .leaf { return }
         if held.last?.rank ?? .control < .leaf {
+            waitAtBreakpoint(before: use)
             mayPause(at: use.file.utf8CodeUnitCount &* 1009 &+ Int(use.line), before: "\(use)")
         }
+        lastLock = use
         guard isHeld(use.address) else { return }
         plan.trace?(.debug, "\(name): a thread waits for \(use)")
         runningThread().wait { [self] in !isHeld(use.address) }
@@ -108,11 +112,19 @@ final class Interleaving: ThreadScheduler, @unchecked Sendable {
         sleepers.contains { $0.locks.contains { $0.address == address } }
     }
 
+    private func waitAtBreakpoint(before use: LockUse) {
+        guard let breakpoint = plan.breakpoint, let lifetime, !lifetime.isOver,
+            breakpoint.catches(name, before: use, after: lastLock)
+        else { return }
+        plan.trace?(.debug, "\(name): a thread is held before \(use)")
+        runningThread().wait { !breakpoint.isHolding || lifetime.isOver }
+    }
+
     private func mayPause(at place: Int, before what: @autoclosure () -> String) {
         // Many paths take one lock through one function, so the place before tells them apart.
         let edge = lastPlace &* 31 &+ place
         lastPlace = place
-        guard let lifetime, !lifetime.isOver else { return }
+        guard !plan.isScripted, let lifetime, !lifetime.isOver else { return }
         // Locks that are taken in another order then show, even if no thread pauses at them.
         agenda.note(UInt64(truncatingIfNeeded: place))
         let now = agenda.now

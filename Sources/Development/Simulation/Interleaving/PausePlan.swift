@@ -15,6 +15,9 @@ final class PausePlan: @unchecked Sendable {
     let trace: (any LogSink)?
     /// While set, pauses are too short to break a promise about time.
     var isGentle = true
+    /// While set, no thread pauses by chance.
+    var isScripted = false
+    var breakpoint: Breakpoint?
     private(set) var pauseCount = 0
     private(set) var lastStall: (process: String, end: MonotonicTime)?
 

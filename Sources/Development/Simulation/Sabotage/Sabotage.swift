@@ -154,7 +154,7 @@ package enum Sabotage: String, CaseIterable, Sendable {
     case electedDuringTruncation
     /// A move to another directory forgets the transactions that are being verified. `TransactionSeed` finds it.
     case verificationLostInMove
-    /// The end of a share session releases records of the member's next session. `ShareSeed` rarely finds it.
+    /// The end of a share session releases records of the member's next session.
     case releaseAfterReopening
 
     // Work, see `isOfWork`
@@ -196,8 +196,8 @@ package enum Sabotage: String, CaseIterable, Sendable {
         }
     }
 
-    /// A race that random seeds are not known to find. docs/internals/testing.md says which test covers it.
-    package var isTooRareForSeeds: Bool {
+    /// A race that is too rare for seeds. `RaceScenarioTests` has a script for each.
+    package var isScripted: Bool {
         [
             .quietPartition, .lateProposalResponse, .decisionAfterLeadership,
             .releaseAfterReopening, .epochOutsideLock,
