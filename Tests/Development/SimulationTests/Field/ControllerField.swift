@@ -9,11 +9,15 @@ final class ControllerField {
     let scene: ClusterScene
     private let callers: [Caller]
 
-    init(seed: UInt64 = 1, sabotage: Sabotage = .none, isInterleaved: Bool = false) throws {
-        scene = try ClusterScene(
-            of: 3, seed: seed,
-            overrides: ["broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000"],
-            sabotage: sabotage, isInterleaved: isInterleaved)
+    static let settings = ["broker.heartbeat.interval.ms=3000", "broker.session.timeout.ms=9000"]
+
+    convenience init(seed: UInt64 = 1) throws {
+        try self.init(in: ClusterScene(of: 3, seed: seed, overrides: Self.settings))
+    }
+
+    /// Starts the scene's nodes.
+    init(in scene: ClusterScene) throws {
+        self.scene = scene
         scene.fabric.weather = .calm
         callers = scene.nodes.map { [scene] in Caller(scene, to: $0) }
         for node in scene.nodes { node.start() }
