@@ -221,7 +221,7 @@ let sources: [Target] = [
 let testTargets: [Target] = [
     testSupport("Support/TestSupport", []),
     testSupport("Support/TestDoubles", ["ObjectStorage"]),
-    testSupport("Support/LogShapes", ["LogCore"]),
+    testSupport("Support/LogShapes", ["LogCore", "TestDoubles"]),
     testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
 
     tests("Base/PrimitivesTests", ["Primitives"]),

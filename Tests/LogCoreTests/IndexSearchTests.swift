@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import Synchronization
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 struct IndexSearchTests {
     private let directory: TemporaryDirectory
     private let faults = Faults()
-    private var files: FaultyFileSystem { FaultyFileSystem(faults: faults) }
+    private var files: FaultyFileSystem { FaultyFileSystem(faults) }
 
     init() throws { directory = try TemporaryDirectory() }
 

@@ -1,5 +1,6 @@
 import ApusLogShapes
 import ApusPrimitives
+import ApusTestDoubles
 import LogCore
 
 /// A store on a `FillingDisk`, with a clock that the test moves and no housekeeping of its own.
@@ -25,7 +26,8 @@ struct StoreRig {
 
     var world: World {
         World(
-            clock: clock, random: PosixRandom(), files: disk, background: BackgroundThreads(),
+            clock: clock, random: PosixRandom(), files: FaultyFileSystem(disk),
+            background: BackgroundThreads(),
             log: MessageLog(handler: nil))
     }
 
@@ -35,7 +37,9 @@ struct StoreRig {
         return try LogStore.open(path, options: options, world: world, reserveBytes: reserveBytes)
     }
 
-    func openReadOnly() throws -> ReadOnlyStore { try ReadOnlyStore.open(Self.path, files: disk) }
+    func openReadOnly() throws -> ReadOnlyStore {
+        try ReadOnlyStore.open(Self.path, files: FaultyFileSystem(disk))
+    }
 
     /// The files as a kill would leave them now, on a disk with room.
     func killed() throws -> StoreRig { StoreRig(try disk.copy(of: Self.path), like: self) }

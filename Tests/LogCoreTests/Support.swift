@@ -2,6 +2,7 @@ import ApusLogEngine
 import ApusLogInspection
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import ApusTestSupport
 import Dispatch
 import Glibc
@@ -129,7 +130,7 @@ struct Scene {
 
     var world: World {
         World(
-            clock: clock, random: PosixRandom(), files: FaultyFileSystem(faults: faults),
+            clock: clock, random: PosixRandom(), files: FaultyFileSystem(faults),
             background: background ?? BackgroundThreads(), log: lines)
     }
 
@@ -230,7 +231,7 @@ extension Log {
 // MARK: Faults
 
 /// What goes wrong with files from now on.
-final class Faults: Sendable {
+final class Faults: FileFaults {
     struct Plan: Sendable {
         /// Bytes that can still be written before the disk is full.
         var room: Int?
@@ -264,7 +265,7 @@ final class Faults: Sendable {
     let reads = Atomic<Int>(0)
 
     /// Counts a change of a name or a file; throws when no more may happen.
-    func change(_ path: String) throws(FileError) {
+    private func change(_ path: String) throws(FileError) {
         let isCrashed = plan.withLock { plan in
             guard let left = plan.changesLeft else { return false }
             plan.changesLeft = max(left - 1, 0)
@@ -274,73 +275,88 @@ final class Faults: Sendable {
     }
 
     /// Somebody is about to do what may take a slow disk long.
-    func wait(_ path: String) {
+    private func wait(_ path: String) {
         HeldLocks.asAnotherThread { plan.withLock { $0.onDiskWait }?(path) }
     }
 
     /// A sync is counted and may fail, but is not made: no test takes the power away, and without
     /// that what was written is there.
-    func sync(_ path: String) throws(FileError) {
+    private func sync(_ path: String) throws(FileError) {
         wait(path)
         try change(path)
         if plan.withLock({ $0.syncFails }) {
             throw FileError(operation: "sync", path: path, code: EIO)
         }
     }
-}
 
-/// The machine's files with a full disk and failing calls.
-struct FaultyFileSystem: FileSystem {
-    let faults: Faults
-    let inner = PosixFileSystem()
+    var skipsSyncs: Bool { true }
+    var volume: (any Volume)? { plan.withLock { $0.hasVolume } ? FaultyVolume(faults: self) : nil }
 
-    func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
-        faults.opens.add(1, ordering: .relaxed)
-        let isRefused = faults.plan.withLock { plan in
-            plan.refusedOpens -= 1
-            return plan.refusedOpens >= 0
+    func capacity(_: String) -> (total: Int, free: Int)? {
+        guard let free = plan.withLock({ $0.free }) else { return nil }
+        return (free, free)
+    }
+
+    func before(_ call: FileCall, _ path: String) throws(FileError) {
+        switch call {
+        case .open(let mode):
+            opens.add(1, ordering: .relaxed)
+            let isRefused = plan.withLock { plan in
+                plan.refusedOpens -= 1
+                return plan.refusedOpens >= 0
+            }
+            if isRefused { throw FileError(operation: "open", path: path, code: EMFILE) }
+            if mode == .replace { try change(path) }
+        case .rename(let target):
+            wait(path)
+            try change(path)
+            if plan.withLock({ $0.hasNoRoomForNames }),
+                try PosixFileSystem().attributes(target) == nil
+            {
+                throw FileError(operation: "rename", path: path, code: ENOSPC)
+            }
+        case .remove:
+            wait(path)
+            try change(path)
+        case .read:
+            let number = reads.add(1, ordering: .relaxed).newValue
+            if plan.withLock({ $0.failingRead == number }) {
+                throw FileError(operation: "read", path: path, code: EIO)
+            }
+            HeldLocks.asAnotherThread { plan.withLock { $0.onRead }?() }
+        case .synchronize:
+            syncs.add(1, ordering: .relaxed)
+            if path.hasSuffix(".log") || path.hasSuffix(JournalFile.path(in: "")) {
+                plan.withLock { $0.gate.take() }?.pass()
+            }
+            try sync(path)
+        case .synchronizeDirectory:
+            try sync(path)
+            if let code = plan.withLock({ $0.directorySyncError }) {
+                throw FileError(operation: "sync", path: path, code: code)
+            }
+            // One that is gone cannot be synced.
+            _ = try PosixFileSystem().list(path)
+        case .createDirectory, .truncate: break
         }
-        if isRefused { throw FileError(operation: "open", path: path, code: EMFILE) }
-        if mode == .replace { try faults.change(path) }
-        return FaultyFile(inner: try inner.open(path, mode), faults: faults)
     }
-    func createDirectory(_ path: String) throws(FileError) { try inner.createDirectory(path) }
-    func setModified(_ path: String, to time: Timestamp) throws(FileError) {
-        try inner.setModified(path, to: time)
-    }
-    func list(_ path: String) throws(FileError) -> [String] { try inner.list(path) }
-    func attributes(_ path: String) throws(FileError) -> FileAttributes? {
-        try inner.attributes(path)
-    }
-    func rename(_ path: String, to target: String) throws(FileError) {
-        faults.wait(path)
-        try faults.change(path)
-        if faults.plan.withLock({ $0.hasNoRoomForNames }), try inner.attributes(target) == nil {
-            throw FileError(operation: "rename", path: path, code: ENOSPC)
+
+    func write(_ chunks: [Bytes], at position: Int, to file: any File) throws(FileError) {
+        try change(file.path)
+        let count = chunks.reduce(0) { $0 + $1.count }
+        let now = plan.withLock { $0 }
+        if now.writeFails { throw FileError(operation: "write", path: file.path, code: EIO) }
+        if let room = now.room {
+            let fits = min(room, count)
+            plan.withLock { $0.room = room - fits }
+            if fits < count {
+                if let first = chunks.first, fits > 0 {
+                    try file.write(first.slice(0..<min(fits, first.count)), at: position)
+                }
+                throw FileError(operation: "write", path: file.path, code: ENOSPC)
+            }
         }
-        try inner.rename(path, to: target)
-    }
-    func remove(_ path: String) throws(FileError) {
-        faults.wait(path)
-        try faults.change(path)
-        try inner.remove(path)
-    }
-    func removeDirectory(_ path: String) throws(FileError) { try inner.removeDirectory(path) }
-    func synchronizeDirectory(_ path: String) throws(FileError) {
-        try faults.sync(path)
-        if let code = faults.plan.withLock({ $0.directorySyncError }) {
-            throw FileError(operation: "sync", path: path, code: code)
-        }
-        // One that is gone cannot be synced.
-        _ = try inner.list(path)
-    }
-    func lock(_ path: String) throws(FileError) -> (any FileLock)? { try inner.lock(path) }
-    func capacity(_ path: String) throws(FileError) -> (total: Int, free: Int) {
-        if let free = faults.plan.withLock({ $0.free }) { return (free, free) }
-        return try inner.capacity(path)
-    }
-    func volume(_ path: String) throws(FileError) -> (any Volume)? {
-        faults.plan.withLock { $0.hasVolume } ? FaultyVolume(faults: faults) : nil
+        try file.write(chunks, at: position)
     }
 }
 
@@ -369,61 +385,6 @@ final class SyncGate: Sendable {
     func pass() {
         reached.signal()
         opened.sleep()
-    }
-}
-
-final class FaultyFile: File {
-    private let inner: any File
-    private let faults: Faults
-
-    init(inner: any File, faults: Faults) {
-        self.inner = inner
-        self.faults = faults
-    }
-
-    var path: String { inner.path }
-    var descriptor: CInt? { inner.descriptor }
-    func size() throws(FileError) -> Int { try inner.size() }
-    func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) throws(FileError)
-        -> Int
-    {
-        let number = faults.reads.add(1, ordering: .relaxed).newValue
-        if faults.plan.withLock({ $0.failingRead == number }) {
-            throw FileError(operation: "read", path: path, code: EIO)
-        }
-        HeldLocks.asAnotherThread { faults.plan.withLock { $0.onRead }?() }
-        return unsafe try inner.read(into: buffer, at: position)
-    }
-    func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
-        try faults.change(path)
-        let count = chunks.reduce(0) { $0 + $1.count }
-        let plan = faults.plan.withLock { $0 }
-        if plan.writeFails { throw FileError(operation: "write", path: path, code: EIO) }
-        if let room = plan.room {
-            let fits = min(room, count)
-            faults.plan.withLock { $0.room = room - fits }
-            if fits < count {
-                if let first = chunks.first, fits > 0 {
-                    try inner.write(first.slice(0..<min(fits, first.count)), at: position)
-                }
-                throw FileError(operation: "write", path: path, code: ENOSPC)
-            }
-        }
-        try inner.write(chunks, at: position)
-    }
-    func truncate(to size: Int) throws(FileError) { try inner.truncate(to: size) }
-    func reserve(_ range: Range<Int>) { inner.reserve(range) }
-    func releaseReserved() { inner.releaseReserved() }
-    func synchronize() throws(FileError) {
-        faults.syncs.add(1, ordering: .relaxed)
-        if path.hasSuffix(".log") || path.hasSuffix(JournalFile.path(in: "")) {
-            let gate = faults.plan.withLock { plan in
-                defer { plan.gate = nil }
-                return plan.gate
-            }
-            gate?.pass()
-        }
-        try faults.sync(path)
     }
 }
 

@@ -2,6 +2,7 @@ internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+import ApusTestDoubles
 internal import ApusWireProtocol
 internal import Glibc
 internal import Synchronization
@@ -109,41 +110,8 @@ struct ScriptedProducer {
     }
 }
 
-/// Real files, until a test's rule says that a call fails.
-final class FailingFiles: FileSystem {
-    private final class Handle: File {
-        let base: any File
-        let owner: FailingFiles
-        var path: String { base.path }
-        var descriptor: CInt? { nil }
-
-        init(_ base: any File, _ owner: FailingFiles) { (self.base, self.owner) = (base, owner) }
-
-        func size() throws(FileError) -> Int { try base.size() }
-
-        func read(into buffer: UnsafeMutableRawBufferPointer, at position: Int) throws(FileError)
-            -> Int
-        {
-            try owner.check("read", path)
-            return unsafe try base.read(into: buffer, at: position)
-        }
-
-        func write(_ chunks: [Bytes], at position: Int) throws(FileError) {
-            try owner.check("write", path)
-            try base.write(chunks.prefix(1).map { $0.slice(0..<$0.count / 2) }, at: position)
-            try owner.check("write", path)
-            try base.write(chunks, at: position)
-        }
-
-        func truncate(to size: Int) throws(FileError) {
-            try owner.check("truncate", path)
-            try base.truncate(to: size)
-        }
-
-        func synchronize() throws(FileError) { try owner.check("sync", path) }
-    }
-
-    private let base = PosixFileSystem()
+/// Fails the file operations that a test's rule picks, as a full disk does.
+final class FailingFiles: FileFaults {
     private let calls = Mutex<[String]>([])
     private let fails: @Sendable (_ calls: [String]) -> Bool
 
@@ -157,30 +125,28 @@ final class FailingFiles: FileSystem {
         if fails(history) { throw FileError(operation: operation, path: path, code: ENOSPC) }
     }
 
-    func open(_ path: String, _ mode: OpenMode) throws(FileError) -> any File {
-        if mode == .replace { try check("create", path) }
-        return Handle(try base.open(path, mode), self)
+    func before(_ call: FileCall, _ path: String) throws(FileError) {
+        switch call {
+        case .open(let mode): if mode == .replace { try check("create", path) }
+        case .rename(let target): try check("rename", target)
+        case .remove: try check("remove", path)
+        case .read: try check("read", path)
+        case .truncate: try check("truncate", path)
+        case .synchronize, .synchronizeDirectory: try check("sync", path)
+        case .createDirectory: break
+        }
     }
 
-    func rename(_ path: String, to target: String) throws(FileError) {
-        try check("rename", target)
-        try base.rename(path, to: target)
+    /// A write counts as two calls: it can fail at its start, or halfway.
+    func write(_ chunks: [Bytes], at position: Int, to file: any File) throws(FileError) {
+        try check("write", file.path)
+        try file.write(chunks.prefix(1).map { $0.slice(0..<$0.count / 2) }, at: position)
+        try check("write", file.path)
+        try file.write(chunks, at: position)
     }
 
-    func remove(_ path: String) throws(FileError) {
-        try check("remove", path)
-        try base.remove(path)
-    }
-
-    func synchronizeDirectory(_ path: String) throws(FileError) { try check("sync", path) }
-    func createDirectory(_ path: String) throws(FileError) { try base.createDirectory(path) }
-    func list(_ path: String) throws(FileError) -> [String] { try base.list(path) }
-    func attributes(_ path: String) throws(FileError) -> FileAttributes? {
-        try base.attributes(path)
-    }
-    func removeDirectory(_ path: String) throws(FileError) { try base.removeDirectory(path) }
-    func lock(_ path: String) throws(FileError) -> (any FileLock)? { try base.lock(path) }
-    func capacity(_ path: String) throws(FileError) -> (total: Int, free: Int) { (0, 0) }
+    func capacity(_: String) -> (total: Int, free: Int)? { (0, 0) }
+    var skipsSyncs: Bool { true }
 }
 
 extension Desk {
@@ -197,7 +163,8 @@ extension Desk {
     func run(_ line: String, files: FailingFiles) async -> Outcome {
         await run(line) {
             $0 = Shell(
-                files: files, input: $0.input, output: $0.output, errors: $0.errors,
+                files: FaultyFileSystem(files), input: $0.input, output: $0.output,
+                errors: $0.errors,
                 workingDirectory: "/", bootstrapServers: $0.bootstrapServers)
         }
     }

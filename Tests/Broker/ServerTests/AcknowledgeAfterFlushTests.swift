@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Synchronization
 import Testing
@@ -23,7 +24,7 @@ struct AcknowledgeAfterFlushTests {
         arguments: [mode, [("flush.messages", "1")]], [Int16(1), -1])
     func answerWaits(settings: [(String, String)], acks: Int16) throws {
         let disk = HeldDisk(holding: "slow-0")
-        let fixture = try BrokerFixture(["num.network.threads=1"], files: disk)
+        let fixture = try BrokerFixture(["num.network.threads=1"], files: FaultyFileSystem(disk))
         let (writer, other) = (try fixture.connect(), try fixture.connect())
         try other.createTopic("slow", settings: settings)
         try other.createTopic("quick")
@@ -39,7 +40,7 @@ struct AcknowledgeAfterFlushTests {
     @Test("requests that come while a sync runs share the next one")
     func sharedSync() throws {
         let disk = HeldDisk(holding: "slow-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         let other = try fixture.connect()
         try other.createTopic("slow", settings: Self.mode)
         let writers = try (0..<6).map { _ in try fixture.connect() }
@@ -66,7 +67,7 @@ struct AcknowledgeAfterFlushTests {
     @Test("a failed sync is answered with an error, and so is everything after it")
     func failedSync() throws {
         let disk = HeldDisk(holding: "slow-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         let client = try fixture.connect()
         try client.createTopic("slow", settings: Self.mode)
         #expect(try client.produce("slow", batch(["a"])).errorCode == 0)
@@ -80,7 +81,7 @@ struct AcknowledgeAfterFlushTests {
         arguments: [Int16(1), -1])
     func timeout(acks: Int16) throws {
         let disk = HeldDisk(holding: "slow-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         let (writer, other) = (try fixture.connect(), try fixture.connect())
         try other.createTopic("slow", settings: Self.mode)
         try other.createTopic("quick")
@@ -103,7 +104,7 @@ struct AcknowledgeAfterFlushTests {
     @Test("without the setting nothing waits for a disk")
     func asKafka() throws {
         let disk = HeldDisk(holding: "plain-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         let client = try fixture.connect()
         try client.createTopic("plain")
         #expect(try client.produce("plain", batch(["a"])).errorCode == 0)

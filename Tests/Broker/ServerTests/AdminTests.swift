@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Testing
 
@@ -134,7 +135,7 @@ struct AdminTests {
     @Test("what the controller cannot write down is refused by name, and the connection stays")
     func controllerRefusals() throws {
         let disk = HeldDisk(holding: "__cluster_metadata-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         let client = try fixture.connect()
         disk.fail()
         let code = ErrorCode.kafkaStorageError.rawValue

@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusNetworking
 import ApusPrimitives
+import ApusTestDoubles
 import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
@@ -136,7 +137,7 @@ struct BrokerUpkeepTests {
         let leadership = old.withState { $0.machine.leadership }
         let (disk, machine) = (HeldDisk(holding: "t-0"), World.posix(log: CollectedLog()))
         let world = World(
-            clock: machine.clock, random: machine.random, files: disk,
+            clock: machine.clock, random: machine.random, files: FaultyFileSystem(disk),
             background: machine.background, log: machine.log)
         let path = "/tmp/apus-unused-\(UUID128.random(PosixRandom()))"
         defer { removeTree(path) }

@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Dispatch
 import Synchronization
@@ -23,7 +24,7 @@ private final class DrivenController {
                 "process.roles=controller", "node.id=\(id)", "controller.quorum.voters=\(voters)",
                 "listeners=CONTROLLER://127.0.0.1:\(ports[id - 1])",
                 "broker.session.timeout.ms=3600000",
-            ], clock: clock, files: disk)
+            ], clock: clock, files: FaultyFileSystem(disk))
         member = try MetadataMember(
             node.configuration, node.storage, clusterID: NodeParts.clusterID, network: node.network,
             security: node.security

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Testing
 
@@ -22,7 +23,7 @@ struct CoordinatorFaultTests {
     func failedSync() throws {
         let disk = HeldDisk(holding: "__consumer_offsets-0")
         let fixture = try broker(
-            partitions: 1, ["log.acknowledge.after.flush=true"], files: disk)
+            partitions: 1, ["log.acknowledge.after.flush=true"], files: FaultyFileSystem(disk))
         let member = try GroupClient(fixture)
         _ = try member.find()
         try member.enter([1])
@@ -38,7 +39,7 @@ struct CoordinatorFaultTests {
     func fullDisk() throws {
         let disk = HeldDisk(holding: "__consumer_offsets-0")
         let fixture = try broker(
-            partitions: 1, ["log.acknowledge.after.flush=true"], files: disk)
+            partitions: 1, ["log.acknowledge.after.flush=true"], files: FaultyFileSystem(disk))
         let client = try GroupClient(fixture)
         _ = try client.find()
         disk.fill()

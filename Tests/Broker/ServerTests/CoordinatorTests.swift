@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Testing
 
@@ -202,7 +203,7 @@ struct CoordinatorTests {
     @Test("a topic that is deleted while groups load leaves nothing to the next one of its name")
     func topicDeletedWhileLoading() throws {
         let disk = HeldDisk(holding: "__consumer_offsets-0")
-        let fixture = try broker(["offsets.topic.num.partitions=1"], files: disk)
+        let fixture = try broker(["offsets.topic.num.partitions=1"], files: FaultyFileSystem(disk))
         let client = try GroupClient(fixture)
         _ = try client.find()
         #expect(try client.committed() == -1)
@@ -316,7 +317,7 @@ struct CoordinatorTests {
     func durable() throws {
         let disk = HeldDisk(holding: "__consumer_offsets-0")
         let settings = ["offsets.topic.num.partitions=1", "log.acknowledge.after.flush=true"]
-        let fixture = try broker(settings, files: disk)
+        let fixture = try broker(settings, files: FaultyFileSystem(disk))
         let member = try GroupClient(fixture)
         _ = try member.find()
         #expect(try member.committed() == -1)

@@ -1,6 +1,7 @@
 import ApusMetadata
 import ApusObjectStorage
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import LogCore
 import Synchronization
@@ -15,7 +16,8 @@ final class IgnoredCaseTests {
     private func world(volume: String = "/") -> World {
         let machine = World.posix(log: CollectedLog())
         return World(
-            clock: machine.clock, random: machine.random, files: CaseIgnoringFiles(volume: volume),
+            clock: machine.clock, random: machine.random,
+            files: FaultyFileSystem(CaseIgnoringFiles(volume: volume)),
             background: machine.background, log: machine.log)
     }
 
@@ -31,7 +33,7 @@ final class IgnoredCaseTests {
 
     @Test("the controller refuses the second name")
     func controller() throws {
-        let fixture = try BrokerFixture(files: CaseIgnoringFiles())
+        let fixture = try BrokerFixture(files: FaultyFileSystem(CaseIgnoringFiles()))
         let client = try fixture.connect()
         try client.createTopic("orders")
         #expect(try client.produce("orders", batch(["kept"])).errorCode == 0)
@@ -46,9 +48,9 @@ final class IgnoredCaseTests {
     )
     func broker() throws {
         let files = CaseIgnoringFiles(volume: nil)
-        let fixture = try BrokerFixture(files: files)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(files))
         // The controller has not seen it, as if it ran on another machine.
-        files.volume.withLock { $0 = "/" }
+        files.mountPoint.withLock { $0 = "/" }
         let client = try fixture.connect()
         try client.createTopic("orders")
         #expect(try client.produce("orders", batch(["kept"])).errorCode == 0)

@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import ApusWireProtocol
 import Synchronization
 import Testing
@@ -46,7 +47,7 @@ import Testing
     @Test("share their writes, and fail one by one on a full disk")
     func writes() throws {
         let disk = HeldDisk(holding: "t-0")
-        let broker = try BrokerFixture(files: disk)
+        let broker = try BrokerFixture(files: FaultyFileSystem(disk))
         defer { withExtendedLifetime(broker) {} }
         let client = try broker.connect()
         try client.createTopic("t")

@@ -1,6 +1,7 @@
 import ApusCoordination
 import ApusNetworking
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Synchronization
 
@@ -78,7 +79,7 @@ final class BrokerParts {
         self.clock = clock
         node = try NodeParts(
             ["listeners=PLAINTEXT://127.0.0.1:0", "replica.lag.time.max.ms=3600000"], clock: clock,
-            files: disk, background: background)
+            files: FaultyFileSystem(disk), background: background)
         let (configuration, world) = (node.configuration, node.world)
         peers = node.security.brokers(over: node.network)
         partitions = PartitionSet(

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import Testing
 
 @testable import ApusMetadata
@@ -16,7 +17,7 @@ struct RegistrationRetryTests {
         let controller = try BrokerFixture(
             quorum + [
                 "node.id=1", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:\(port)",
-            ], files: disk)
+            ], files: FaultyFileSystem(disk))
         // More than the reserve can make up for.
         disk.refuseWrites(12)
         let broker = try BrokerFixture(quorum + ["node.id=2", "process.roles=broker"])

@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
@@ -54,7 +55,7 @@ struct TransactionTests {
     func markerSyncs(commit: Bool, flushes: Bool) throws {
         let disk = HeldDisk(holding: "t-0")
         let fixture = try BrokerFixture(
-            few + ["log.acknowledge.after.flush=\(flushes)"], files: disk)
+            few + ["log.acknowledge.after.flush=\(flushes)"], files: FaultyFileSystem(disk))
         try fixture.connect().createTopic(
             "t")
         let producer = TransactionalClient("id", timeout: 60_000, isSecondGeneration: false) { _ in
@@ -75,7 +76,7 @@ struct TransactionTests {
         arguments: [true, false])
     func inOrder(offsets: Bool) throws {
         let disk = HeldDisk(holding: "t-0")
-        let fixture = try BrokerFixture(few, files: disk)
+        let fixture = try BrokerFixture(few, files: FaultyFileSystem(disk))
         let client = try fixture.connect()
         try client.createTopic("t")
         try client.createTopic("u", settings: [("message.timestamp.type", "LogAppendTime")])

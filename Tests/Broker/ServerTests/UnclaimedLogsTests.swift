@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestDoubles
 import ApusWireProtocol
 import Testing
 
@@ -63,7 +64,7 @@ struct UnclaimedLogsTests {
     @Test("a topic deleted and recreated in one round of the controller leaves no old partition")
     func sameRound() throws {
         let disk = HeldDisk(holding: "__cluster_metadata-0")
-        let fixture = try BrokerFixture(files: disk)
+        let fixture = try BrokerFixture(files: FaultyFileSystem(disk))
         // One each, as the system may hold back a second small request of a connection.
         let (busy, client, other) = (
             try fixture.connect(), try fixture.connect(), try fixture.connect()

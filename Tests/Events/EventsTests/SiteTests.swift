@@ -1,6 +1,7 @@
 import ApusEventsNode
 import ApusLogShapes
 import ApusPrimitives
+import ApusTestDoubles
 import Testing
 
 @Suite("A log goes on after whatever happens to its backend", .timeLimit(.minutes(5)))
@@ -268,7 +269,7 @@ struct SiteTests {
     func fullDisk(writes: Int) async throws {
         let disk = FillingDisk(clock: PosixClock())
         let world = World(
-            clock: PosixClock(), random: PosixRandom(), files: disk,
+            clock: PosixClock(), random: PosixRandom(), files: FaultyFileSystem(disk),
             background: BackgroundThreads(),
             log: Silence())
         let store = try LogStore.open("/store", world: world, reserveBytes: 64 << 10)

@@ -2,6 +2,7 @@ import ApusArchive
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import Testing
 
 @Suite("Retention frees the disk")

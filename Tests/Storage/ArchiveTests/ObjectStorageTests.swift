@@ -1,6 +1,7 @@
 import ApusArchive
 import ApusObjectStorage
 import ApusPrimitives
+import ApusTestDoubles
 import Testing
 
 @Suite("Object stores and their URLs")
@@ -64,7 +65,7 @@ struct ObjectStorageTests {
             clock: scene.clock, random: PosixRandom(), files: files,
             background: scene.world.background,
             log: scene.world.log)
-        let store = TestObjects("/b", world)
+        let store = FaultyObjectStore("/b", world)
         let data = ObjectData(chunks: [Bytes("12345678"), Bytes("12345678")])
         #expect(
             failure { try finished { store.put("k", data, then: $0) } }.contains("cannot write k"))

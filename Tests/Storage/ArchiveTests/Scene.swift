@@ -3,6 +3,7 @@ import ApusLogEngine
 import ApusObjectStorage
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestDoubles
 import LogCore
 import Testing
 
@@ -23,65 +24,14 @@ private struct Inline: BackgroundWork {
     }
 }
 
-/// A store in a directory whose calls a test can see, fail and hold.
-final class TestObjects: ObjectStore {
-    struct State {
-        /// For example "GET key".
-        var calls: [String] = []
-        var fails: @Sendable (String) -> Bool = { _ in false }
-        /// Calls wait here while it is set.
-        var held: [@Sendable () -> Void]?
+extension FaultyObjectStore {
+    /// A store in a directory, with short pages.
+    convenience init(_ path: String, _ world: World) {
+        self.init(DirectoryObjectStore(path, world: world, pageEntries: 7))
     }
-
-    let state = Locked(State())
-    private let inner: DirectoryObjectStore
-
-    init(_ path: String, _ world: World) {
-        inner = DirectoryObjectStore(path, world: world, pageEntries: 7)
-    }
-
-    var location: String { inner.location }
-
-    func takeCalls() -> [String] { state.withLock { exchange(&$0.calls, with: []) } }
-    func fail(_ rule: @escaping @Sendable (String) -> Bool) { state.withLock { $0.fails = rule } }
-    func hold() { state.withLock { $0.held = [] } }
-    func release() { for call in state.withLock({ $0.held.take() }) ?? [] { call() } }
 
     func keys(_ prefix: String = "") throws -> [String] {
-        try finished { inner.reduce(prefix: prefix, into: [], { $0.append($1.key) }, then: $0) }
-    }
-
-    private func call<Value>(
-        _ name: String, _ then: @escaping Completion<Value>, _ body: @escaping @Sendable () -> Void
-    ) {
-        let (fails, isHeld) = state.withLock { state in
-            state.calls.append(name)
-            state.held?.append(body)
-            return (state.fails, state.held != nil)
-        }
-        if isHeld { return }
-        if fails(name) { then(.failure(.init(.unavailable, "the bucket is away"))) } else { body() }
-    }
-
-    func put(_ key: String, _ data: ObjectData, then: @escaping Completion<Void>) {
-        call("PUT \(key)", then) { self.inner.put(key, data, then: then) }
-    }
-
-    func get(_ key: String, range: Range<Int>, then: @escaping Completion<ObjectData>) {
-        call("GET \(key) \(range)", then) { self.inner.get(key, range: range, then: then) }
-    }
-
-    func list(
-        prefix: String, isShallow: Bool, after token: String?,
-        then: @escaping Completion<ObjectPage>
-    ) {
-        call("LIST \(prefix)", then) {
-            self.inner.list(prefix: prefix, isShallow: isShallow, after: token, then: then)
-        }
-    }
-
-    func delete(_ key: String, then: @escaping Completion<Void>) {
-        call("DELETE \(key)", then) { self.inner.delete(key, then: then) }
+        try finished { base.reduce(prefix: prefix, into: [], { $0.append($1.key) }, then: $0) }
     }
 }
 
@@ -107,7 +57,7 @@ struct Scene {
 
     let clock = ManualClock()
     let world: World
-    let objects: TestObjects
+    let objects: FaultyObjectStore
     let messages = Locked<[String]>([])
 
     init(diskBytes: Int = 1 << 30) {
@@ -116,7 +66,7 @@ struct Scene {
             files: MemoryFileSystem(capacity: diskBytes, clock: clock),
             background: Inline(),
             log: MessageLog { [messages] _, line in messages.withLock { $0.append(line) } })
-        objects = TestObjects("/bucket", world)
+        objects = FaultyObjectStore("/bucket", world)
     }
 
     func settings(localBytes: Int? = nil, sizes: ArchiveSizes = tiny) -> ArchiveSettings {

@@ -2,6 +2,8 @@ import ApusArchive
 import ApusLogEngine
 import ApusObjectStorage
 import ApusPrimitives
+import ApusTestDoubles
+import ApusTestSupport
 import Foundation
 import Testing
 
@@ -235,7 +237,7 @@ struct StoreArchiveTests {
                 && restoredOffsets().count == 8)
         try first.close()
         var elsewhere = scene.settings()
-        elsewhere.objects = TestObjects("/other", scene.world)
+        elsewhere.objects = FaultyObjectStore("/other", scene.world)
         let moved = try scene.open("/first", elsewhere)
         #expect(failure(moved.archiveNow).contains("does not have this store's archive"))
         try moved.takeOverArchive()
@@ -290,7 +292,7 @@ struct StoreArchiveTests {
     func continuous() async throws {
         let root = NSTemporaryDirectory() + "apus-archive-\(UUID())"
         defer { try? FileManager.default.removeItem(atPath: root) }
-        let objects = TestObjects(root + "/bucket", .posix(log: scene.world.log))
+        let objects = FaultyObjectStore(root + "/bucket", .posix(log: scene.world.log))
         var settings = ArchiveSettings(objects)
         (settings.interval, settings.localBytes, settings.cacheBytes) = (.milliseconds(5), 0, 0)
         var options = LogStore.Options()
@@ -303,7 +305,7 @@ struct StoreArchiveTests {
 
         objects.hold()
         async let oldest = partition.read(from: .earliest, maxRecords: 1)
-        while !objects.state.withLock({ $0.held?.isEmpty == false }) { await Task.yield() }
+        try await eventually { objects.hasHeldCalls }
         try await partition.append("last")
         objects.release()
         #expect(try await oldest.map(\.offset) == [0])

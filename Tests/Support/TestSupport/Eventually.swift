@@ -3,6 +3,7 @@ internal import Foundation
 /// Blocks until `condition` holds. Throws at the `HangDeadline`, or when `condition` throws.
 ///
 /// - Parameter what: is added to the error. It is evaluated only at the deadline.
+@_disfavoredOverload  // Async code gets the other form, even if its condition never awaits.
 package func eventually(
     _ what: @autoclosure () -> String = "", file: String = #fileID, line: Int = #line,
     _ condition: () throws -> Bool
