@@ -67,6 +67,14 @@ extension AlterArchivesRequest: NodeControllerRequest {
     ) -> Decision<AlterArchivesResponse> { machine.alterArchives(self) }
 }
 
+extension AlterArchiveFolderResponse: CodedResult {}
+
+extension AlterArchiveFolderRequest: NodeControllerRequest {
+    package func decide(
+        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
+    ) -> Decision<AlterArchiveFolderResponse> { machine.alterArchiveFolder(self, context) }
+}
+
 extension ControllerRegistrationRequest: NodeControllerRequest {
     package func decide(
         _ machine: ControllerMachine, _: DecisionContext, from _: RequestOrigin

@@ -80,7 +80,7 @@ struct IndexEmitter {
         }
         output.line("internal import ApusPrimitives")
         output.line()
-        output.line("/// A record of the metadata log; its framing lies in the Runtime folder.")
+        output.line("/// A record of the metadata log; its framing is in the Extensions folder.")
         output.block("package enum MetadataRecord: Sendable") { output in
             for (_, name) in records { output.line("case \(caseName(name))(\(name))") }
             output.line()

@@ -139,7 +139,10 @@ package final class ArchiveService: Sendable {
     }
 
     /// Damage that holds up an upload is repaired from now on.
-    package func use(_ damage: DamageWatch) { bucket.damage.withLock { $0 = damage } }
+    package func use(_ damage: DamageWatch) {
+        let suspect: @Sendable (Partition, Offset) -> Void = { damage.suspect($0, at: $1) }
+        bucket.damage.withLock { $0 = suspect }
+    }
 
     func update(_ changed: [Partition], removed: [TopicPartition] = []) {
         bucket.scope.execute { [partitions] in partitions.value.update(changed, removed: removed) }

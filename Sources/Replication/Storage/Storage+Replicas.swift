@@ -18,21 +18,6 @@ package struct Replica: Sendable {
     let hasPeers: Bool
 }
 
-/// Why this broker cannot serve a replica of its own.
-package enum ReplicaProblem: Error, Sendable, CustomStringConvertible {
-    /// Its records are, or may be, in a log directory that is not in use: it must not begin anew.
-    case directoryMissing
-    /// Its log could not be opened or made. It is tried again.
-    case log(LogError)
-
-    package var description: String {
-        switch self {
-        case .directoryMissing: "its log directory is missing, or could not be used at the start"
-        case .log(let error): "\(error)"
-        }
-    }
-}
-
 /// Logs and the replicas that they belong to. A log is its topic's by the topic's id, which
 /// `partition.metadata` has; one without an id is the topic's of its name.
 extension Storage {

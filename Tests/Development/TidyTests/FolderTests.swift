@@ -2,30 +2,11 @@ import Testing
 
 @Suite("A module's folders have an order")
 struct FolderTests {
-    /// By module, lowest first.
-    private static let orders = [
-        "Requests": [
-            "Authorization", "Meters", "Runtime", "Shards", "Coordinators", "Fetch", "Produce",
-            "Shares", "Handlers", "Security", "Routes",
-        ],
-        "LogEngine": [
-            "Basics", "Formats", "Disk", "Commit", "Producers", "Segment", "Compaction", "Contents",
-            "Recovery", "Log", "Cleaner", "Directory",
-        ],
-        "Events": ["Values", "Backend", "Log", "State", "Work", "Jobs"],
-        "Archive": ["Formats", "Reading", "Uploading", "Verifying"],
-        "LogInspection": ["Files", "Verify"],
-        "LogCore": [
-            "Records", "Catalog", "Logs", "KeyIndex", "Partitions", "Topics", "Reading", "Cursors",
-            "Transactions", "Backup", "Archiving", "Adoption", "Store", "ReadOnly",
-        ],
-        "Client": [
-            "Values", "Waiting", "Connections", "Cluster", "Admin", "Producing", "Assignors",
-            "ConsumerValues", "Fetching", "Groups", "Consuming", "API", "Transactions",
-            "Processing",
-            "Sharing",
-        ],
-    ]
+    /// The modules that have Swift files in folders.
+    private static let modules = Set(
+        SourceTree.shipped.filter { $0.components[0] == "Sources" && $0.components.count > 3 }
+            .map(\.module)
+    ).sorted()
 
     /// The folder of each type that the files declare at their top level, unless it is private.
     private static func homes(_ files: [SourceFile]) -> [Substring: String] {
@@ -34,22 +15,6 @@ struct FolderTests {
             for name in file.code.compactMap(declaredType) { homes[name] = file.components[2] }
         }
         return homes
-    }
-
-    private static func upwardUses(in files: [SourceFile], order: [String]) -> [String] {
-        let levels = homes(files).mapValues { order.firstIndex(of: $0) ?? 0 }
-        var found: [String] = []
-        for file in files {
-            let own = order.firstIndex(of: file.components[2]) ?? 0
-            for (index, line) in file.code.enumerated() {
-                let names = line.split { !$0.isLetter && !$0.isNumber && $0 != "." }
-                    .compactMap { $0.first == "." ? nil : $0.split(separator: ".").first }
-                for name in names where levels[name] ?? 0 > own {
-                    found.append(file.at(index, "\(name) is in a higher folder"))
-                }
-            }
-        }
-        return found
     }
 
     /// Members that other files can see, in an extension outside its type's folder.
@@ -74,13 +39,14 @@ struct FolderTests {
         return found
     }
 
-    @Test("each folder uses only those below it", arguments: orders.keys.sorted())
+    @Test("each folder uses only those that the README lists before it", arguments: modules)
     func order(module: String) throws {
-        let order = try #require(Self.orders[module])
+        let path = "Sources/" + (try #require(ModuleGraph.declared[module]).folder)
+        let order = FolderOrder(readme: SourceTree.text(path + "/README.md") ?? "")
         let files = SourceTree.shipped.filter { $0.module == module }
-        #expect(Set(files.map { $0.components[2] }) == Set(order))
-        let found = Self.upwardUses(in: files, order: order)
+        let found = order.unlisted(in: files) + order.upwardUses(in: files)
         #expect(found.isEmpty, "\n\(found.joined(separator: "\n"))")
+        #expect(order.folders.filter { !SourceTree.exists("\(path)/\($0)") } == [])
     }
 
     @Test("each type of the log lives in one folder")
@@ -101,19 +67,35 @@ struct FolderTests {
             ),
         ]
         #expect(
-            Self.upwardUses(in: files, order: ["Low", "High"])
+            FolderOrder(readme: "| `Low/` | Below `Other/` |\n| `High/` | |").upwardUses(in: files)
                 == ["Sources/M/Low/A.swift:2: B is in a higher folder"])
         #expect(
             Self.strayMembers(in: files, of: Self.homes(files))
                 == ["Sources/M/High/B.swift:3: this belongs in Low, with its type"])
     }
-}
 
-/// The name of the type that a line declares at the top of a file, unless it is private.
-private func declaredType(_ line: String) -> Substring? {
-    if line.hasPrefix(" ") { return nil }
-    let words = line.split { !$0.isLetter && !$0.isNumber }
-        .drop { $0 == "public" || $0 == "package" || $0 == "final" }
-    let kinds: Set<Substring> = ["struct", "class", "actor", "enum", "protocol", "typealias"]
-    return words.first.map(kinds.contains) == true ? words.dropFirst().first : nil
+    @Test("a folder that the README does not list is found")
+    func unlisted() {
+        let files = ["Top", "Low/A", "Low/Inner/B", "Other/C"].map {
+            SourceFile(path: "Sources/M/\($0).swift", text: "")
+        }
+        #expect(
+            FolderOrder(readme: "| `Low/` | `Other/` |\n`Other/`").unlisted(in: files)
+                == ["Sources/M/Other/C.swift: the README's table does not list this folder"])
+        #expect(FolderOrder(readme: "").unlisted(in: files).count == 3)
+    }
+
+    @Test("a nested folder can have its own place, and the files at the top are above all")
+    func nested() {
+        let files = [
+            SourceFile(path: "Sources/M/Low/Inner/A.swift", text: "typealias A = (B, x.C)"),
+            SourceFile(path: "Sources/M/Low/B.swift", text: "typealias B = (A, C)"),
+            SourceFile(path: "Sources/M/C.swift", text: "@frozen indirect enum C { case b(B) }"),
+        ]
+        #expect(
+            FolderOrder(readme: "| `Low/Inner/`, `Low/` | |").upwardUses(in: files) == [
+                "Sources/M/Low/Inner/A.swift:1: B is in a higher folder",
+                "Sources/M/Low/B.swift:1: C is in a higher folder",
+            ])
+    }
 }

@@ -77,11 +77,3 @@ extension ArchiveFolder {
         (catalogNumber, catalogToken) = (request.catalogNumber, request.catalogToken)
     }
 }
-
-extension AlterArchiveFolderResponse: CodedResult {}
-
-extension AlterArchiveFolderRequest: NodeControllerRequest {
-    package func decide(
-        _ machine: ControllerMachine, _ context: DecisionContext, from _: RequestOrigin
-    ) -> Decision<AlterArchiveFolderResponse> { machine.alterArchiveFolder(self, context) }
-}

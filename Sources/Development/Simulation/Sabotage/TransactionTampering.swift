@@ -102,7 +102,7 @@ final class ForgottenTransactions: Tampering {
         while let record = try? records.next() {
             // A version and a string's length come before the id.
             guard let key = record.key, key.count > 4,
-                key.slice(4..<key.count).text?.hasPrefix(TransactionWorker.idPrefix) == true
+                key.slice(4..<key.count).text?.hasPrefix(WorkerID.prefix) == true
             else { return nil }
             builder.append(timestamp: record.timestamp, key: key, value: nil)
         }

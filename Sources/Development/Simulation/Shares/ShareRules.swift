@@ -69,8 +69,3 @@ extension IncrementalAlterConfigsRequest {
         resources = [resource]
     }
 }
-
-/// What a member says of a record, with Kafka's numbers.
-enum AcknowledgeType: Int8, Sendable {
-    case gap, accept, release, reject, renew
-}

@@ -63,7 +63,7 @@ package final class TransactionSeed: NodesSeed {
         for index in 0..<Self.sources + 1 + random.below(3) {
             let source = index < Self.sources ? index : nil
             let role = TransactionWorker.Role(
-                transactionalID: "\(TransactionWorker.idPrefix)\(index)",
+                transactionalID: "\(WorkerID.prefix)\(index)",
                 isSecondGeneration: random.chance(2),
                 source: source, targets: (source == nil ? 0 : Self.sources)..<count,
                 timeout: [2000, 5000, 15_000][random.below(3)])

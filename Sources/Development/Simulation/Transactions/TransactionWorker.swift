@@ -11,8 +11,6 @@ internal import ApusWireProtocol
 ///
 /// `@unchecked Sendable`: all of it is touched by the thread that runs the agenda only.
 final class TransactionWorker: @unchecked Sendable {
-    static let idPrefix = "worker-"
-
     struct Role: Sendable {
         let transactionalID: String
         /// The brokers add partitions to its transactions, and each has an epoch of its own (KIP-890).

@@ -1,10 +1,5 @@
 package import ApusPrimitives
 
-/// The body of a record in the metadata log.
-package protocol MetadataRecordBody: VersionedMessage {
-    static var recordType: Int16 { get }
-}
-
 /// A record's value in the metadata log is: frame version, record type, record version, body; the
 /// first three as unsigned varints.
 extension MetadataRecord {

@@ -37,8 +37,8 @@ package final class Bucket: Sendable {
     let world: World
     let reads: ArchiveReads
     let trims: LoopBound<HeadChanges>
-    /// Set while the broker runs.
-    let damage = Guarded<DamageWatch?>(nil)
+    /// Set while the broker runs. It gets a partition whose log seems to be damaged at an offset.
+    let damage = Guarded<(@Sendable (Partition, Offset) -> Void)?>(nil)
     let installCount = Atomic(0)
     /// Set while the broker runs. It gets a partition whose archive seems to have lost an object, and the object's
     /// key if that is damaged.
@@ -143,7 +143,7 @@ package final class Bucket: Sendable {
 
     /// Has damage repaired that holds up an upload.
     func suspect(_ partition: Partition, at offset: Offset) {
-        damage.withLock { $0 }?.suspect(partition, at: offset)
+        damage.withLock { $0 }?(partition, offset)
     }
 
     /// Has the partition's archive inspected if the error is a loss.

@@ -34,33 +34,6 @@ package struct RecordSummary: Sendable, Equatable {
     package var isNumbered = true
 }
 
-/// A record that breaks one of the `RecordRules`.
-package struct RefusedRecord: Sendable, Equatable, CustomStringConvertible {
-    package enum Reason: Sendable, Equatable {
-        case noKey
-        case timestamp(Timestamp, earliest: Timestamp, latest: Timestamp)
-    }
-
-    /// Of one batch no more are named.
-    package static let mostNamed = 1000
-
-    /// The record's number in its batch.
-    package let index: Int
-    package let reason: Reason
-
-    package var isOutOfTime: Bool {
-        if case .timestamp = reason { true } else { false }
-    }
-
-    package var description: String {
-        switch reason {
-        case .noKey: "record \(index) has no key"
-        case .timestamp(let timestamp, let earliest, let latest):
-            "record \(index) has the timestamp \(timestamp), \(earliest) to \(latest) expected"
-        }
-    }
-}
-
 extension RecordBatch {
     /// Reads a producer's records where they lie, and holds them against the header and `rules`.
     ///

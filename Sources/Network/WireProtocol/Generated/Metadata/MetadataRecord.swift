@@ -4,7 +4,7 @@
 
 internal import ApusPrimitives
 
-/// A record of the metadata log; its framing lies in the Runtime folder.
+/// A record of the metadata log; its framing is in the Extensions folder.
 package enum MetadataRecord: Sendable {
     case registerBroker(RegisterBrokerRecord)
     case unregisterBroker(UnregisterBrokerRecord)

@@ -1,0 +1,4 @@
+/// The body of a record in the metadata log.
+package protocol MetadataRecordBody: VersionedMessage {
+    static var recordType: Int16 { get }
+}
