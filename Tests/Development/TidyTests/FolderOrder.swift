@@ -17,8 +17,8 @@ struct FolderOrder {
 
     /// The place of a file's folder in the order; nil if it is not listed.
     private func level(of file: SourceFile) -> Int? {
-        if file.components.count == 3 { return folders.count }
-        let path = file.components[2...].joined(separator: "/")
+        if file.inModule.count == 1 { return folders.count }
+        let path = file.inModule.joined(separator: "/")
         return folders.indices.filter { path.hasPrefix(folders[$0]) }
             .max { folders[$0].count < folders[$1].count }
     }
@@ -43,12 +43,21 @@ struct FolderOrder {
             guard let own = level(of: file) else { continue }
             for (index, line) in file.code.enumerated() {
                 for name in typeNames(in: line) where levels[name] ?? 0 > own {
+                    // A nested type hides one of the same name.
+                    if file.code.contains(where: { declaredType($0.trimmingCharacters(in: .whitespaces)) == name[...] }) {
+                        continue
+                    }
                     found.append(file.at(index, "\(name) is in a higher folder"))
                 }
             }
         }
         return found
     }
+}
+
+extension SourceFile {
+    /// The folders below the module's own, and the file's name.
+    var inModule: ArraySlice<String> { components.dropFirst(components[0] == "Sources" ? 2 : 1) }
 }
 
 /// The name of the type that a line declares at the top of a file, unless it is private.

@@ -4,7 +4,7 @@ import Testing
 struct FolderTests {
     /// The modules that have Swift files in folders.
     private static let modules = Set(
-        SourceTree.shipped.filter { $0.components[0] == "Sources" && $0.components.count > 3 }
+        SourceTree.shipped.filter { $0.inModule.count > 1 }
             .map(\.module)
     ).sorted()
 
@@ -41,7 +41,7 @@ struct FolderTests {
 
     @Test("each folder uses only those that the README lists before it", arguments: modules)
     func order(module: String) throws {
-        let path = "Sources/" + (try #require(ModuleGraph.declared[module]).folder)
+        let path = ModuleGraph.declared[module].map { "Sources/" + $0.folder } ?? module
         let order = FolderOrder(readme: SourceTree.text(path + "/README.md") ?? "")
         let files = SourceTree.shipped.filter { $0.module == module }
         let found = order.unlisted(in: files) + order.upwardUses(in: files)

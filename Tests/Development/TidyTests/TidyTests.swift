@@ -126,7 +126,7 @@ struct TidyTests {
     @Test("a Secret has no ==, and prints as [hidden]")
     func secrets() throws {
         let home = try #require(
-            written.first { $0.path == "Sources/Network/Security/Secret.swift" })
+            written.first { $0.path == "Sources/Network/Security/Credentials/Secret.swift" })
         for property in ["description", "debugDescription"] {
             #expect(
                 home.lines.contains { $0.hasSuffix("var \(property): String { \"[hidden]\" }") })
