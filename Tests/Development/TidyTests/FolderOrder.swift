@@ -44,7 +44,9 @@ struct FolderOrder {
             for (index, line) in file.code.enumerated() {
                 for name in typeNames(in: line) where levels[name] ?? 0 > own {
                     // A nested type hides one of the same name.
-                    if file.code.contains(where: { declaredType($0.trimmingCharacters(in: .whitespaces)) == name[...] }) {
+                    if file.code.contains(where: {
+                        declaredType($0.trimmingCharacters(in: .whitespaces)) == name[...]
+                    }) {
                         continue
                     }
                     found.append(file.at(index, "\(name) is in a higher folder"))
