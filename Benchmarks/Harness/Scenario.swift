@@ -51,12 +51,6 @@ enum Budget: Sendable, CustomStringConvertible {
     }
 }
 
-/// A scenario that could not be carried out, as a sentence.
-struct BenchmarkFailed: Error, CustomStringConvertible {
-    let description: String
-    init(_ description: String) { self.description = description }
-}
-
 /// Three figures, no exponent.
 func short(_ value: Double) -> String {
     if value.magnitude >= 100 || value == value.rounded() { return String(Int(value.rounded())) }

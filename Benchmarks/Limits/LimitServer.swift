@@ -34,7 +34,7 @@ enum LimitServer {
         case ("spread", 1): try spread(over: arguments[1], count: numbers[0])
         case ("network", 0): try NetworkServer.run(path: arguments[1])
         case ("embedded", 3):
-            try CostsScenario.embed(
+            try StoreLoop.run(
                 in: arguments[1], appends: numbers[0], reads: numbers[1], loans: numbers[2])
         default: throw BenchmarkFailed("no such limit loop: \(arguments)")
         }

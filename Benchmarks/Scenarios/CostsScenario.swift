@@ -69,7 +69,7 @@ struct CostsScenario: Scenario {
     }
 
     private static let units = ["instructions", "allocations", "bytes"]
-    private static let (blocks, blockSize) = (40, 100)
+    private static let (blocks, blockSize) = (40, StoreLoop.blockSize)
 
     func run(_ bench: Workbench) throws(BenchmarkFailed) -> [Figure] {
         var baselines: [Operation: [Double]] = [:]
@@ -252,18 +252,4 @@ struct CostsScenario: Scenario {
         if child.wait() != 0 { throw BenchmarkFailed(readStatusFile(child.errors) ?? "it failed") }
     }
 
-    /// What the process does that `runStore` starts.
-    static func embed(in path: String, appends: Int, reads: Int, loans: Int) throws(BenchmarkFailed)
-    {
-        do {
-            let store = try LogStore.open(path)
-            let partition = try store.createTopic("t").partition(0)
-            let value = RecordBytes([UInt8](repeating: 0x61, count: 100))
-            for _ in 0..<blockSize { try partition.append(value) }
-            for _ in 0...loans / blockSize { try partition.forEachRecord { _, _, _, _ in } }
-            for _ in 0...appends { try partition.append(value) }
-            for _ in 0...reads { _ = try partition.read(from: .offset(0), maxRecords: 1) }
-            try store.close()
-        } catch { throw BenchmarkFailed("\(error)") }
-    }
 }
