@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 @Suite("Each request goes to a broker that can serve it, over a connection that is free")
 struct RoutingTests {
     /// Makes a few attempts, as a caller does that retries. Returns whether one succeeded.
-    private func eventually(_ attempt: () async throws -> Bool) async -> Bool {
+    private func succeedsOnRetry(_ attempt: () async throws -> Bool) async -> Bool {
         for _ in 0..<8 where (try? await attempt()) == true { return true }
         return false
     }
@@ -32,7 +33,7 @@ struct RoutingTests {
         try await withKafka(fake.settings) { kafka async throws in
             let cluster = kafka.cluster
             _ = try await cluster.describe(topics: [])
-            let isFound = await eventually {
+            let isFound = await succeedsOnRetry {
                 try await cluster.coordinators(of: ["g"], by: cluster.deadline)["g"]?.get()
                     == BrokerID(1)
             }
@@ -55,7 +56,9 @@ struct RoutingTests {
         try await withKafka(fake.settings) { kafka async throws in
             _ = try await kafka.cluster.describe(topics: [])
             #expect(
-                await eventually { try await kafka.cluster.newProducerIdentity().get().isValid })
+                await succeedsOnRetry {
+                    try await kafka.cluster.newProducerIdentity().get().isValid
+                })
         }
     }
 
@@ -116,13 +119,18 @@ struct RoutingTests {
     func descriptions() async throws {
         let (fake, clock) = (try ScriptedCluster(brokers: 2), FastClock())
         try await withCluster(fake.brokers[0].endpoint, clock: clock) { cluster in
-            for _ in 0..<2 { _ = try await cluster.describe(topics: []) }
-            for time: Int64 in [30_000, 60_000, 90_000] {
-                try await clock.skip(to: time, cluster)
-                _ = try await cluster.describe(topics: [])
+            // The first description tells the client of the second broker.
+            _ = try await cluster.describe(topics: [])
+            for (time, broker) in [(0, 0), (30_000, 1), (60_000, 0), (90_000, 1)] {
+                for later in [0, 1000, 5000] {
+                    try await clock.skip(to: Int64(time + later), cluster)
+                    let before = fake.state.now.seen.count
+                    _ = try await cluster.describe(topics: [])
+                    let asked = fake.state.now.seen[before...].filter { $0.key == .metadata }
+                    #expect(asked.map(\.broker) == [broker], "at \(time + later) ms")
+                }
             }
         }
-        #expect(fake.count(.metadata, at: 1) > 0)
     }
 
     @Test("a throttled change holds up neither heartbeats nor metadata")
@@ -143,7 +151,7 @@ struct RoutingTests {
             let heartbeat = Task { await ConsumerRequests(cluster).send(call) }
             let metadata = Task { await cluster.refresh([]) }
             defer { _ = (heartbeat.cancel(), metadata.cancel()) }
-            try await until { fake.count(.heartbeat) == 1 }
+            try await eventually { fake.count(.heartbeat) == 1 }
             #expect(try await metadata.value.get().brokers.count == 1)
         }
     }
@@ -177,7 +185,7 @@ struct RoutingTests {
             let (cluster, endpoint) = (kafka.cluster, fake.brokers[0].endpoint)
             var busy: BrokerConnection?
             // On a busy machine a connection may be closed before it gets its request.
-            try await until {
+            try await eventually {
                 if busy?.isUsable == true { return fake.count(.fetch) == 1 }
                 busy = try? await cluster.connection(
                     to: endpoint, for: .producing, by: cluster.deadline)
@@ -185,7 +193,7 @@ struct RoutingTests {
                 return false
             }
             let idle = try await cluster.connection(to: endpoint, by: cluster.deadline)
-            try await until { !idle.isUsable }
+            try await eventually { !idle.isUsable }
             #expect(busy?.isUsable == true)
         }
     }

@@ -1,4 +1,5 @@
 import ApusEventsNode
+import ApusTestSupport
 import Testing
 
 /// Odd input, and names that are used in more than one way.
@@ -103,7 +104,7 @@ extension LogTests {
         let nines: [Int64] = try await log.read(other, until: .end) { events in
             try await events.reduce(into: []) { if try $1.value == 9 { $0.append($1.offset) } }
         }
-        #expect(first == nines.first)
+        #expect(first != nil && first == nines.first)
         reading.cancel()
         _ = await reading.result
         #expect(try await log.rest(of: other, as: name).allSatisfy { $0 == 9 })

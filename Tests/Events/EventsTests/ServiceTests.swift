@@ -18,14 +18,21 @@ extension SiteTests {
             let topic = numbers("a")
             try await kafka.log.ensure(topic, keeping: .forever)
             try await kafka.log.append(values: 0..<60, to: topic)
-            var fromStart = 0
+            var (offsets, members) = ([Int64](), [String]())
             try await kafka.log.consume(topic, as: "c", until: .end) { events in
                 for try await event in events {
-                    if event.offset == 0 { fromStart += 1 }
-                    if fromStart > 2 { throw Failure() }
+                    // A consumer that has lost its partition reads records again, maybe for ever.
+                    try #require(event.offset == Int64(offsets.count))
+                    offsets.append(event.offset)
+                    if event.offset == 0 || event.offset == 59 {
+                        members += try await kafka.admin.describeGroup("c").members.map(\.id)
+                    }
                     try await Task.sleep(for: .milliseconds(50))
                 }
             }
+            #expect(offsets == Array(0..<60))
+            // One that had left the group would be back under a new id, or not at all.
+            #expect(members.count == 2 && members.first == members.last)
         }
         await node.stop()
     }

@@ -65,6 +65,7 @@ import Testing
                 timestamp: Int64(words[3]))
         }
         try await store.log.run(Self.job, until: .end)
+        #expect(!topics.isEmpty)
         for (name, expected) in topics {
             let rows = try await store.log.rows(numbers(name))
             #expect(rows.map { "\($0.key) \($0.value) \($0.time)" }.sorted() == expected, "\(name)")
