@@ -120,12 +120,9 @@ struct DevTests {
         let address = try run.firstLine()
         #expect(await apus("topic", "list", "--names", at: address).code == .success)
         kill(run.process.processIdentifier, SIGKILL)
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
         // A command that has reached the broker before its end retries for its whole timeout.
         let probe = ["topic", "list", "-b", address, "--timeout", "5s"]
-        while await Apus.run(probe, Shell.inMemory("/")) == .success {
-            try #require(ContinuousClock.now < end)
-        }
+        try await eventually { await Apus.run(probe, Shell.inMemory("/")) != .success }
         // Now the command ends, too.
         try run.input.fileHandleForWriting.close()
     }

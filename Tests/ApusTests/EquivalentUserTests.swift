@@ -11,8 +11,7 @@ internal import Testing
         for user in ["Kate", "\u{212a}ate"] {
             await desk("user set \(user) --mechanism SCRAM-SHA-256", input: "hush\n")
         }
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await desk("user list").count < 3 { try #require(ContinuousClock.now < end) }
+        try await eventually { await desk("user list").count >= 3 }
         #expect(await desk("user delete Kate").count { $0.contains("SCRAM-SHA-256") } == 1)
 
         var answers = ["K", "\u{212a}"]

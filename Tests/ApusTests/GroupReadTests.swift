@@ -1,6 +1,7 @@
 internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
+import ApusTestSupport
 internal import Testing
 
 @testable internal import apus
@@ -41,13 +42,8 @@ internal import Testing
         _ broker: TestBroker, _ condition: (Admin) async throws -> Bool
     ) async throws {
         let cluster = try Cluster.of(broker)
-        let clock = PosixClock()
-        let end = clock.monotonic().adding(milliseconds: 600_000)
         do {
-            while try await !condition(Admin(cluster)) {
-                try #require(clock.monotonic() < end, "it did not come about")
-                try await Task.sleep(for: .milliseconds(2))
-            }
+            try await eventually { try await condition(Admin(cluster)) }
         } catch {
             await cluster.close()
             throw error

@@ -77,10 +77,7 @@ internal import Testing
             #expect(await run("user set i\(number) \(options)", form, at: desk).code == .success)
             users += ["f\(number)", "i\(number)"]
         }
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await desk("user list").count <= users.count {
-            try #require(ContinuousClock.now < end)
-        }
+        try await eventually { await desk("user list").count > users.count }
         for user in users {
             let file = try desk.file(
                 .saslPlain,

@@ -13,20 +13,6 @@ struct EmbeddedThreadTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    private func wait(
-        until isTrue: () throws -> Bool, sourceLocation: SourceLocation = #_sourceLocation
-    ) async rethrows {
-        let deadline = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while try !isTrue() {
-            // Asked again after each pause: among many tests one may take longer than the deadline.
-            guard ContinuousClock.now < deadline else {
-                Issue.record("not within \(HangDeadline.seconds) s", sourceLocation: sourceLocation)
-                return
-            }
-            await Task.yield()
-        }
-    }
-
     @Test("calls that wait for the disk hold up neither one another nor Swift's own tasks")
     func blockedCalls() async throws {
         let width = 32
@@ -35,7 +21,7 @@ struct EmbeddedThreadTests {
         let calls = (0..<width).map { _ in
             Task { try await disk.run { gate.pass() } }
         }
-        await wait { gate.waiting == width }
+        try await eventually { gate.waiting == width }
         for _ in calls { gate.open() }
         for call in calls { try await call.value }
     }
@@ -66,7 +52,7 @@ struct EmbeddedThreadTests {
         let value = RecordBytes([UInt8](repeating: 1, count: 1000))
         for round in 1...3 {
             for _ in 0..<40 { try await topic.append(value) }
-            try await wait { try topic.partition(0).startOffset >= round * 40 - 20 }
+            try await eventually { try topic.partition(0).startOffset >= round * 40 - 20 }
         }
         table.stop()
         try await store.close()

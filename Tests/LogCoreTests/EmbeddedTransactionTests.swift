@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Dispatch
 import Synchronization
 import Testing
@@ -191,7 +192,9 @@ struct EmbeddedTransactionTests {
             await onThread { gate.waitUntilReached() }
             for number in 1..<40 { add(number) }
             await onThread {
-                wait { store.committer.waitingCount == 39 }
+                #expect(throws: Never.self) {
+                    try eventually { store.committer.waitingCount == 39 }
+                }
                 gate.open()
             }
             try await tasks.waitForAll()

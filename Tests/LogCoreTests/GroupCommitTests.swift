@@ -137,7 +137,7 @@ private func onThreads(
         #expect(scene.syncs == syncsBefore + 1)
         gate.open()
         group.wait()
-        wait { outcomes.all.count == 10 }
+        try eventually { outcomes.all.count == 10 }
         #expect(outcomes.all.allSatisfy { $0 == nil })
         #expect(scene.syncs == syncsBefore + 9, "one sync for each log")
     }
@@ -268,7 +268,7 @@ private func onThreads(
         gate.waitUntilReached()
         try log.truncate(to: Offset(1))
         gate.open()
-        wait { outcomes.all.count == 1 }
+        try eventually { outcomes.all.count == 1 }
         guard case .offsetOutOfRange? = outcomes.all.first ?? nil else {
             Issue.record("\(outcomes.all)")
             return
@@ -313,18 +313,5 @@ private func logError(of body: () throws(LogError) -> Void) -> LogError? {
         return nil
     } catch {
         return error
-    }
-}
-
-/// Waits for other threads, until the `HangDeadline` at most.
-func wait(_ condition: () -> Bool) {
-    let clock = PosixClock()
-    let deadline = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-    while !condition() {
-        if clock.monotonic() > deadline {
-            Issue.record("nothing happened for \(HangDeadline.seconds) s")
-            return
-        }
-        _ = PosixRandom().next()
     }
 }

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Glibc
 import Synchronization
 import Testing
@@ -106,16 +107,18 @@ import Testing
                 try? SharedSyncs(world: world, volume: nil).synchronize(files: 64, inSteps: 64) {
                     _ in
                     begun.add(1, ordering: .relaxed)
-                    wait { isReleased.load(ordering: .relaxed) }
+                    #expect(throws: Never.self) {
+                        try eventually { isReleased.load(ordering: .relaxed) }
+                    }
                 }
                 ended.add(1, ordering: .relaxed)
             }
         }
         let most = 2 + BackgroundLane.syncing.threadCount
-        wait { begun.load(ordering: .relaxed) >= most }
+        try eventually { begun.load(ordering: .relaxed) >= most }
         let hanging = begun.load(ordering: .relaxed)
         _ = world.background.submit(to: .durability) { isReleased.store(true, ordering: .relaxed) }
-        wait { ended.load(ordering: .relaxed) == 2 }
+        try eventually { ended.load(ordering: .relaxed) == 2 }
         #expect(hanging == most)
     }
 
@@ -141,7 +144,7 @@ import Testing
         let ended = Atomic(0)
         try syncs.synchronize(files: 64, inSteps: 64) { _ in
             begun.add(1, ordering: .relaxed)
-            wait { begun.load(ordering: .relaxed) >= 4 }
+            #expect(throws: Never.self) { try eventually { begun.load(ordering: .relaxed) >= 4 } }
             ended.add(1, ordering: .relaxed)
         }
         let count = ended.load(ordering: .relaxed)

@@ -13,18 +13,6 @@ import Testing
 
 @testable import ApusReplication
 
-/// Waits until `condition` holds, and fails the test at the `HangDeadline`.
-func eventually(at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool)
-    throws
-{
-    let clock = PosixClock()
-    let end = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-    while try !condition() {
-        try #require(clock.monotonic() < end, "timed out", sourceLocation: location)
-        clock.pause(milliseconds: 1)
-    }
-}
-
 /// Stands in for the controller. It commits what the test says, and every proposal with a current partition epoch.
 final class ScriptedController: Sendable {
     typealias Subscriber = @Sendable (MetadataImage, MetadataChanges) -> Void

@@ -2,6 +2,7 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 

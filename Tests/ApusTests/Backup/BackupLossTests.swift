@@ -19,10 +19,7 @@ internal import Testing
         await source("produce a", input: "1\n")
         await source("backup \(path)")
         await source("acl add --allow User:bob --operation read --topic a")
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await !source("topic list --names").isEmpty {
-            try #require(ContinuousClock.now < end)
-        }
+        try await eventually { await source("topic list --names").isEmpty }
 
         let refused = await source.run("backup \(path)")
         #expect(refused.code == .failed && refused.errors.contains("may not describe"))
@@ -80,10 +77,10 @@ internal import Testing
         await source("produce a -K :", input: "kept:1\n")
         await source("backup \(path)")
         await source("produce a -K :", input: "k:old\n")
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await source("consume a").contains("old") {
-            try #require(ContinuousClock.now < end)
+        try await eventually {
+            guard await source("consume a").contains("old") else { return true }
             await source("produce a -K :", input: "k:new\n")
+            return false
         }
         let directory = try ClusterBackupDirectory(writing: path, PosixFileSystem())
         let backup = try #require(try directory.manifest())

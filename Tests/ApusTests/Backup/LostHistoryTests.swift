@@ -98,10 +98,10 @@ internal import Testing
                 + "--config min.cleanable.dirty.ratio=0")
         await cluster("produce a -K :", input: input)
         await cluster("backup \(path)")
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while await cluster("consume a").contains("old") {
-            try #require(ContinuousClock.now < end)
+        try await eventually {
+            guard await cluster("consume a").contains("old") else { return true }
             await cluster("produce a -K :", input: "k:new\n")
+            return false
         }
         await cluster("config set --topic a cleanup.policy=\(laterPolicy)")
         await cluster("backup \(path)")

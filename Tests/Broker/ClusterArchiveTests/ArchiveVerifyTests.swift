@@ -30,12 +30,11 @@ struct ArchiveVerifyTests {
         }
         _ = await run("topic create t --partitions 1")
         _ = await run("produce t", input: "a\n")
-        let deadline = Date(timeIntervalSinceNow: Double(HangDeadline.seconds))
-        while FileManager.default.fileExists(
-            atPath: "\(directory)/data/t-0/00000000000000000000.log")
-        {
-            try #require(Date() < deadline, "\(directory) is not evicted")
+        let segment = "\(directory)/data/t-0/00000000000000000000.log"
+        try await eventually("\(directory) is not evicted") {
+            guard FileManager.default.fileExists(atPath: segment) else { return true }
             _ = await run("archive status")
+            return false
         }
         #expect(
             await run("archive verify") == (

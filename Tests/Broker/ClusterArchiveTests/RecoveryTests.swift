@@ -42,10 +42,10 @@ struct RecoveryTests {
         try await expect("produce litter", input: "discarded\n", at: broker)
         try await wait(for: "archive status", at: broker, toSay: "litter 1 1 ")
         try await expect("topic delete litter --execute", at: broker)
-        let deadline = Date(timeIntervalSinceNow: Double(HangDeadline.seconds))
-        while bucket.holds("discarded") {
-            try #require(Date() < deadline)
+        try await eventually {
+            guard bucket.holds("discarded") else { return true }
             _ = await run("archive status", at: broker)
+            return false
         }
     }
 

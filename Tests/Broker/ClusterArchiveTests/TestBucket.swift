@@ -70,10 +70,9 @@ func expect(
 }
 
 func wait(for line: String, at broker: TestBroker, toSay words: String...) async throws {
-    let deadline = Date(timeIntervalSinceNow: Double(HangDeadline.seconds))
-    while true {
-        let text = await run(line, at: broker).text
-        if words.allSatisfy({ text.contains($0) }) { return }
-        if Date() > deadline { throw Unexpected(text: "\(line): \(text)") }
+    var text = ""
+    try await eventually("\(line): \(text)") {
+        text = await run(line, at: broker).text
+        return words.allSatisfy { text.contains($0) }
     }
 }

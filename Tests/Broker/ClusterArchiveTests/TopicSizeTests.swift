@@ -20,9 +20,10 @@ struct TopicSizeTests {
 
     /// Repeats the command until its output has the text.
     private func wait(for line: String, toSay text: String, at broker: TestBroker) async throws {
-        let deadline = Date(timeIntervalSinceNow: Double(HangDeadline.seconds))
-        while case let output = await run(line, at: broker), !output.contains(text) {
-            try #require(Date() < deadline, "\(output)")
+        var output = ""
+        try await eventually(output) {
+            output = await run(line, at: broker)
+            return output.contains(text)
         }
     }
 

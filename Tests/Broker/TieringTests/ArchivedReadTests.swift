@@ -2,7 +2,6 @@ import ApusClient
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestSupport
 import ApusWireProtocol
 import LogCore
 import Testing
@@ -50,7 +49,7 @@ import Testing
                 offset: Offset(5), timestamp: Timestamp(time(of: 5)), leaderEpoch: LeaderEpoch(0))
             #expect(try partition.listed(record, .uncommitted)?.offset == Offset(5))
             try await cluster.assign([2])
-            try await cluster.eventually("the replica is gone") {
+            try await cluster.retry(until: "the replica is gone") {
                 (try? partition.currentLog.logStartOffset) == nil
             }
             #expect(partition.mustSearchArchive(at: time(of: 5)))
@@ -88,7 +87,7 @@ import Testing
         (request.dirs[0].path, request.dirs[0].topics) = (target, [.init()])
         (request.dirs[0].topics[0].name, request.dirs[0].topics[0].partitions) = (topic, [0])
         #expect(try await cluster.send(request, 2).results[0].partitions[0].errorCode == 0)
-        try await cluster.eventually("moved") { try cluster.log(of: topic).rootPath == target }
+        try await cluster.retry(until: "moved") { try cluster.log(of: topic).rootPath == target }
     }
 
     @Test("one fetch serves several archived partitions, within its limit")
@@ -98,7 +97,7 @@ import Testing
             for index in Int32(0)..<3 { try await cluster.write(0..<8, to: "t", index) }
             for index in Int32(0)..<3 { try await cluster.evict("t", index) }
             let places = (Int32(0)..<3).map { ("t", $0, Int64(0)) }
-            try await cluster.eventually("all three have records") {
+            try await cluster.retry(until: "all three have records") {
                 try await cluster.fetch(places).allSatisfy { !$0.bytes.isEmpty }
             }
             let sizes = try await cluster.fetch(places, maxBytes: 150).map(\.bytes.count)
@@ -118,7 +117,7 @@ import Testing
                     timestamp: Timestamp(time(of: number)), key: key, value: Bytes("\(number)"))
                 try await cluster.produce(builder.build(), to: "t")
             }
-            try await cluster.eventually("compacted") {
+            try await cluster.retry(until: "compacted") {
                 try await cluster.read("t").prefix(4) == [4, 13, 22, 31]
             }
             try await cluster.set(["cleanup.policy": "delete"], of: "t")
@@ -155,8 +154,10 @@ import Testing
                 }
             }
             defer { worker.cancel() }
-            try await cluster.eventually("all were delivered") { seen.withLock { $0.count } == 20 }
-            try await cluster.eventually("the letter") { try await cluster.read("dlq.g") == [7] }
+            try await cluster.retry(until: "all were delivered") {
+                seen.withLock { $0.count } == 20
+            }
+            try await cluster.retry(until: "the letter") { try await cluster.read("dlq.g") == [7] }
             worker.cancel()
             _ = await worker.result
         }

@@ -2,7 +2,6 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -20,11 +19,11 @@ import Testing
             try cluster.breakBucket()
             try await cluster.start(1)
             try await cluster.write(20..<40, to: "t")
-            try await cluster.eventually("the problem is logged") {
+            try await cluster.retry(until: "the problem is logged") {
                 cluster.log.contains { $0.contains("remote.storage.url") }
             }
             #expect(try await cluster.read("t", from: 20) == Array(20..<40))
-            try await cluster.eventually("the read fails") {
+            try await cluster.retry(until: "the read fails") {
                 let code = try await cluster.fetch([("t", 0, 0)], wait: 20)[0].errorCode
                 #expect(code == 0 || code == ErrorCode.kafkaStorageError.rawValue)
                 return code != 0
@@ -40,13 +39,13 @@ import Testing
             #expect(try cluster.log(of: "t").logStartOffset == Offset(20))
             let metrics = try cluster.backlog()
             #expect(metrics.problem != nil)
-            try await cluster.eventually("the lag is known") {
+            try await cluster.retry(until: "the lag is known") {
                 try cluster.backlog().partitions.first?.bytes ?? 0 >= 20 * 60
             }
             try cluster.mendBucket()
             try await cluster.evict("t")
             #expect(try await cluster.read("t", from: 3) == Array(3..<40))
-            try await cluster.eventually("no lag") { try cluster.backlog().partitions.isEmpty }
+            try await cluster.retry(until: "no lag") { try cluster.backlog().partitions.isEmpty }
         }
     }
 
@@ -60,7 +59,7 @@ import Testing
             let files = PosixFileSystem()
             try files.rename(cluster.bucket, to: cluster.bucket + ".old")
             try await cluster.write(3..<30, to: "t")
-            try await cluster.eventually("the problem is known") {
+            try await cluster.retry(until: "the problem is known") {
                 try cluster.backlog().problem?.contains("nothing is uploaded or evicted") == true
             }
             // Mounting it again would hide these before their commit.
@@ -85,7 +84,7 @@ import Testing
             #expect(both.map(\.bytes.isEmpty) == [true, false])
             #expect(both.map(\.errorCode) == [0, 0])
             try await cluster.set([rate: "100000"], of: "", .broker)
-            try await cluster.eventually("the records come") {
+            try await cluster.retry(until: "the records come") {
                 try await !cluster.fetch([("t", 0, 0)], wait: 0)[0].bytes.isEmpty
             }
         }

@@ -2,7 +2,6 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestSupport
 import Testing
 
 @testable import ApusReplication
@@ -30,7 +29,7 @@ import Testing
             try await cluster.archive(0..<20)
             try cluster.breakBucket()
             try await cluster.set(["local.retention.bytes": "0"], of: "t")
-            try await cluster.eventually("the broker has evicted, or has noticed") {
+            try await cluster.retry(until: "the broker has evicted, or has noticed") {
                 try cluster.log(of: "t").logStartOffset > .zero || cluster.backlog().problem != nil
             }
             #expect(try cluster.log(of: "t").logStartOffset == .zero)

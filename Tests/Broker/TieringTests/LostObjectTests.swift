@@ -2,7 +2,6 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -18,7 +17,7 @@ import Testing
             try await cluster.evict("t")
             try cluster.removeObjects(cluster.objects(".piece"))
             try await cluster.restart()
-            try await cluster.eventually("the loss is named") {
+            try await cluster.retry(until: "the loss is named") {
                 _ = try await cluster.fetch([("t", 0, 0)], wait: 20)
                 return try cluster.archives().troubles.contains {
                     $0.kind == .archiveLoss && $0.name.contains("t-0")
@@ -56,7 +55,7 @@ import Testing
             try log.evict(under: head, keepingBytes: 0, milliseconds: -1, now: Timestamp(0))
             try cluster.removeObjects(cluster.objects(".piece"))
             #expect(try await cluster.verify(on: 1).losses.contains { !$0.isRepaired })
-            try await cluster.eventually("the follower has repaired it") {
+            try await cluster.retry(until: "the follower has repaired it") {
                 try await cluster.verify(on: 2).losses.allSatisfy(\.isRepaired)
             }
             #expect(try await cluster.readEventually() == Array(0..<20))
@@ -77,7 +76,7 @@ import Testing
             try await cluster.evict("t")
             try cluster.removeObjects(early)
             try await cluster.start(2)
-            try await cluster.eventually("it has installed") {
+            try await cluster.retry(until: "it has installed") {
                 try cluster.log(of: "t", on: 2).logEndOffset > end
             }
             #expect(try await cluster.readEventually() == Array(0..<30))
@@ -91,7 +90,7 @@ import Testing
             try await cluster.archive(0..<20)
             try PosixFileSystem().rename(cluster.bucket, to: cluster.bucket + ".old")
             try await cluster.write(20..<30, to: "t")
-            try await cluster.eventually("the advice is given") {
+            try await cluster.retry(until: "the advice is given") {
                 try cluster.archives().troubles.contains { $0.name.contains("archive recreate") }
             }
             #expect(try await cluster.verify(.recreate).isRecreated)
@@ -108,7 +107,7 @@ import Testing
         try await TieredCluster.run(settings) { cluster in
             try await cluster.create("t")
             try await cluster.archive(0..<3)
-            try await cluster.eventually("there is a catalog") {
+            try await cluster.retry(until: "there is a catalog") {
                 cluster.objects("").contains { $0.contains("/catalogs/") }
             }
             try cluster.removeObjects(cluster.objects("/identity"))

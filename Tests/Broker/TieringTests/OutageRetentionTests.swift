@@ -37,7 +37,7 @@ import Testing
                 try await cluster.write(10..<30, to: topic)
                 try await cluster.set(["retention.ms": "3600000"], of: topic)
             }
-            try await cluster.eventually("the disk is freed") {
+            try await cluster.retry(until: "the disk is freed") {
                 try cluster.log(of: "old").firstStoredOffset > Offset(20)
             }
             #expect(try await cluster.offset(at: -2, of: "young") == 0)
@@ -54,7 +54,7 @@ import Testing
             try await beginOutage(cluster)
             try await cluster.write(10..<50, to: "t")
             try await cluster.set(["retention.bytes": "1000"], of: "t")
-            try await cluster.eventually("the disk is freed") {
+            try await cluster.retry(until: "the disk is freed") {
                 try cluster.log(of: "t").sizeInBytes < 1500
             }
             #expect(try cluster.log(of: "t").sizeInBytes >= 1000)
@@ -72,15 +72,15 @@ import Testing
             try await cluster.create("t", ["local.retention.bytes": "-2"])
             try await cluster.write(0..<20, to: "t")
             try await cluster.produce(recentBatch(), to: "t")
-            try await cluster.eventually("all is archived") {
+            try await cluster.retry(until: "all is archived") {
                 try cluster.head(of: "t")?.end == Offset(21)
             }
             try await beginOutage(cluster)
-            try await cluster.eventually("it leads") {
+            try await cluster.retry(until: "it leads") {
                 try await cluster.offset(at: -2, of: "t") == 0
             }
             try await cluster.set(["retention.ms": "3600000"], of: "t")
-            try await cluster.eventually("the disk is freed") {
+            try await cluster.retry(until: "the disk is freed") {
                 try cluster.log(of: "t").firstStoredOffset > Offset(10)
             }
             #expect((11...20).contains(try await cluster.offset(at: -2, of: "t")))

@@ -21,7 +21,7 @@ extension TieredCluster {
     /// Writes the records to topic "t", and waits until they are archived.
     func archive(_ numbers: Range<Int>) async throws {
         try await write(numbers, to: "t")
-        try await eventually("the records are archived") {
+        try await retry(until: "the records are archived") {
             try head(of: "t")?.end == Offset(Int64(numbers.upperBound))
         }
     }
@@ -29,7 +29,7 @@ extension TieredCluster {
     /// As `read`, from topic "t", once that succeeds.
     func readEventually(from start: Int64 = 0) async throws -> [Int] {
         var numbers: [Int] = []
-        try await eventually("the records can be read") {
+        try await retry(until: "the records can be read") {
             numbers = try await readWithoutWaiting(from: start)
             return true
         }

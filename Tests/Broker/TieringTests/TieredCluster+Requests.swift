@@ -47,7 +47,7 @@ extension TieredCluster {
         (request.topics, request.timeoutMs) = ([topic], HangDeadline.requestMilliseconds)
         let result = try await send(request, 7).topics[0]
         if result.errorCode != 0 { return result.errorMessage }
-        try await eventually("\(name) has a leader") {
+        try await retry(until: "\(name) has a leader") {
             try view(Int(replicas[0])).partition(name, partitions - 1).isLeading
         }
         return nil

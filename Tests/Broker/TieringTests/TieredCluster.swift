@@ -118,7 +118,7 @@ final class TieredCluster {
 
     /// Waits until the replica has no record on its disk.
     func evict(_ topic: String, _ index: Int32 = 0, on id: Int = 1) async throws {
-        try await eventually("\(topic) is evicted on \(id)") {
+        try await retry(until: "\(topic) is evicted on \(id)") {
             let log = try log(of: topic, index, on: id)
             return try log.logEndOffset > .zero && log.logStartOffset == log.logEndOffset
         }
@@ -131,19 +131,20 @@ final class TieredCluster {
         (request.topics[0].name, request.topics[0].partitions) = ("t", [.init()])
         request.topics[0].partitions[0].replicas = replicas
         #expect(try await send(request, 0).responses[0].partitions[0].errorCode == 0)
-        try await eventually("reassigned") {
+        try await retry(until: "reassigned") {
             let leader = try view(Int(replicas[0])).image.topic(named: "t")?.partitions[0]
             return leader?.isr.map(\.rawValue).sorted() == replicas.sorted()
                 && leader?.replicas.count == replicas.count
         }
     }
 
-    /// Errors count as "not yet".
-    func eventually(_ what: String, _ holds: () async throws -> Bool) async throws {
-        let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-        while (try? await holds()) != true {
-            guard ContinuousClock.now < end else { throw Failure(text: "never: \(what)") }
-            try await BrokerCalls.pause()
+    /// Like `eventually`, but an error counts as "not yet".
+    func retry(
+        until what: String, file: String = #fileID, line: Int = #line,
+        _ holds: () async throws -> Bool
+    ) async throws {
+        try await eventually(what, every: .milliseconds(20), file: file, line: line) {
+            (try? await holds()) == true
         }
     }
 }

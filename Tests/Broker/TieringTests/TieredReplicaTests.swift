@@ -18,13 +18,13 @@ import Testing
             try await cluster.produce(batch(0, producer: 5), to: "t")
             try await cluster.produce(batch(1, producer: 7, inTransaction: true), to: "t")
             try await cluster.write(2..<30, to: "t")
-            try await cluster.eventually("archived") {
+            try await cluster.retry(until: "archived") {
                 try cluster.head(of: "t")?.end == Offset(30)
             }
             try await cluster.set(["remote.log.copy.disable": "true"], of: "t")
             try await cluster.write(30..<33, to: "t")
             try await cluster.assign([2])
-            try await cluster.eventually("2 leads") {
+            try await cluster.retry(until: "2 leads") {
                 try cluster.view(2).partition("t", 0).isLeading
             }
 
@@ -52,7 +52,7 @@ import Testing
             try await cluster.write(4..<20, to: "t", on: 2)
             try await cluster.evict("t", on: 2)
             try await cluster.start(3)
-            try await cluster.eventually("3 is in sync") {
+            try await cluster.retry(until: "3 is in sync") {
                 try cluster.view().image.topic(named: "t")?.partitions[0].isr.count == 2
             }
             #expect(try cluster.log(of: "t", on: 3).logStartOffset == Offset(20))
@@ -65,7 +65,7 @@ import Testing
             try await cluster.start(3)
             var election = ElectLeadersRequest()
             (election.electionType, election.topicPartitions) = (1, nil)
-            try await cluster.eventually("3 is elected") {
+            try await cluster.retry(until: "3 is elected") {
                 _ = try await cluster.send(election, 2)
                 return try cluster.view(3).partition("t", 0).isLeading
             }
@@ -73,7 +73,7 @@ import Testing
             let refused = try await cluster.produce(batch(40), to: "t", on: 3).errorCode
             #expect(refused == ErrorCode.notLeaderOrFollower.rawValue)
             try cluster.mendBucket()
-            try await cluster.eventually("3 takes writes") {
+            try await cluster.retry(until: "3 takes writes") {
                 try await cluster.produce(batch(40), to: "t", on: 3).errorCode == 0
             }
             #expect(try await cluster.read("t", on: 3) == Array(0...40))
@@ -88,7 +88,7 @@ import Testing
         try await TieredCluster.run(settings) { cluster in
             try await cluster.create("t")
             try await cluster.write(0..<30, to: "t")
-            try await cluster.eventually("archived") {
+            try await cluster.retry(until: "archived") {
                 try cluster.head(of: "t")?.end == Offset(30)
             }
             let log = try cluster.log(of: "t")
@@ -97,7 +97,7 @@ import Testing
             await cluster.stop(1)
             try PosixFileSystem().remove(lost)
             try await cluster.start(1)
-            try await cluster.eventually("all is read") {
+            try await cluster.retry(until: "all is read") {
                 try await cluster.read("t") == Array(0..<30)
             }
         }
@@ -164,7 +164,7 @@ import Testing
             for (name, bytes) in old { try files.replace(metadata + "/" + name, with: bytes) }
             try files.replace(points, with: oldPoints)
             try await cluster.start(1)
-            try await cluster.eventually("adopted") {
+            try await cluster.retry(until: "adopted") {
                 // A catalog from the lost time looks like another cluster's.
                 if try cluster.view().image.archiveFolder?.state == .halted {
                     let resume = ManageArchiveRequest.with {

@@ -2,7 +2,6 @@ import ApusLogEngine
 import ApusMetadata
 import ApusPrimitives
 import ApusRecordFormat
-import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -92,12 +91,12 @@ import Testing
             // This age reaches back before 1970.
             let limits = ["retention.bytes": "\(30 * size)", "retention.ms": "\(Int64.max)"]
             try await cluster.set(["remote.storage.enable": "true"], of: "t")
-            try await cluster.eventually("archived") {
+            try await cluster.retry(until: "archived") {
                 try cluster.head(of: "t")?.end == Offset(50)
             }
             #expect(try await cluster.offset(at: -2, of: "t") == 2)
             try await cluster.set(limits, of: "t")
-            try await cluster.eventually("trimmed") {
+            try await cluster.retry(until: "trimmed") {
                 try await cluster.offset(at: -2, of: "t") > 2
             }
             let start = try await cluster.offset(at: -2, of: "t")
@@ -107,7 +106,7 @@ import Testing
             try await cluster.set(["remote.log.copy.disable": "true"], of: "t")
             try await cluster.write(50..<60, to: "t")
             try await cluster.set(["retention.ms": "1"], of: "t")
-            try await cluster.eventually("expired") {
+            try await cluster.retry(until: "expired") {
                 try await cluster.offset(at: -2, of: "t") == 60
             }
         }
@@ -124,7 +123,7 @@ import Testing
             try await cluster.set(["remote.storage.delete.delay.ms": "0"], of: "", .broker)
             let off = ["remote.storage.enable": "false", "remote.log.delete.on.disable": "true"]
             #expect(try await cluster.set(off, of: "t") == nil)
-            try await cluster.eventually("the archive is swept") {
+            try await cluster.retry(until: "the archive is swept") {
                 let image = try cluster.view().image
                 return image.topic(named: "t")?.archive == nil && image.droppedArchives.isEmpty
             }
@@ -139,7 +138,7 @@ import Testing
         try await TieredCluster.run(settings) { cluster in
             try await cluster.create("t")
             try await cluster.write(0..<40, to: "t")
-            try await cluster.eventually("evicted") { try cluster.log(of: "t").sizeInBytes < 200 }
+            try await cluster.retry(until: "evicted") { try cluster.log(of: "t").sizeInBytes < 200 }
             #expect(try await cluster.read("t") == Array(0..<40))
         }
     }

@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -40,7 +41,7 @@ struct ConnectionRuleTests {
                 }
             }
             for _ in 0..<200 { send(thenAnother: true) }
-            try await until { completed.now.count == 400 }
+            try await eventually { completed.now.count == 400 }
         }
         #expect(arrived.now == Array(0..<400) && completed.now == Array(0..<400))
     }
@@ -53,13 +54,13 @@ struct ConnectionRuleTests {
             let waiting = Task {
                 try await connection.call(FetchRequest(), by: kafka.cluster.deadline)
             }
-            try await until { fake.count(.fetch) == 1 }
+            try await eventually { fake.count(.fetch) == 1 }
             #expect(try await kafka.cluster.describe(topics: []).brokers.count == 1)
             waiting.cancel()
             await #expect(throws: CancellationError.self) { try await waiting.value }
             #expect(connection.isUsable)
             await kafka.cluster.hangUp(of: ObjectIdentifier(kafka))
-            try await until { !connection.isUsable }
+            try await eventually { !connection.isUsable }
         }
     }
 
@@ -70,7 +71,7 @@ struct ConnectionRuleTests {
         let scope = Task { [settings = fake.settings] in
             try await withKafka(settings) { _ = try await $0.cluster.describe(topics: []) }
         }
-        try await until { fake.count(.apiVersions) == 1 }
+        try await eventually { fake.count(.apiVersions) == 1 }
         scope.cancel()
         await #expect(throws: CancellationError.self) { try await scope.value }
     }
@@ -145,7 +146,7 @@ struct ConnectionRuleTests {
                 try await connection.call(HeartbeatRequest(), by: kafka.cluster.deadline)
             }
         }
-        try await until { cluster == nil }
+        try await eventually { cluster == nil }
     }
 
     /// Any bytes as the body of a Metadata response.

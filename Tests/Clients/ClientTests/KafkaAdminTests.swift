@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusClient
+import ApusTestSupport
 import Testing
 
 @Suite("A program administers a cluster")
@@ -15,12 +16,14 @@ struct KafkaAdminTests {
             try await admin.createTopic("t", partitions: 1, settings: ["segment.ms": "700000"])
             #expect(try await errorKind { try await admin.createTopic("t") } == .topicExists)
             try await admin.increasePartitions(of: "t", to: 2)
-            try await until { (try? await admin.describeTopic("t"))?.partitions.count == 2 }
+            try await eventually { (try? await admin.describeTopic("t"))?.partitions.count == 2 }
             #expect(try await admin.listTopics().first?.partitions.first?.replicas == [node.id])
             #expect(try await admin.settings(ofTopic: "t")["segment.ms"] == "700000")
             try await admin.alterSettings(
                 ofTopic: "t", ["segment.ms": nil, "retention.bytes": "7000000"])
-            try await until { (try? await admin.settings(ofTopic: "t"))?["segment.ms"] != "700000" }
+            try await eventually {
+                (try? await admin.settings(ofTopic: "t"))?["segment.ms"] != "700000"
+            }
 
             let (first, second) = (KafkaPartition("t", 0), KafkaPartition("t", 1))
             for time: Int64 in [10, 20, 30] {

@@ -1,6 +1,7 @@
 import ApusBrokerHarness
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -26,7 +27,7 @@ struct MetadataRuleTests {
                     if record.partition == 9 { return }
                     guard record.offset == 0 else { continue }
                     try await kafka.admin.increasePartitions(of: "t", to: 12)
-                    try await until {
+                    try await eventually {
                         (try? await kafka.send("later", key: "order-17", to: topic))?.partition == 9
                     }
                 }
@@ -55,7 +56,7 @@ struct MetadataRuleTests {
             }
             #expect(try await cluster.describe(topics: []).brokers.map(\.id) == [BrokerID(0)])
             #expect(fake.count(.apiVersions, at: 0) == 2)
-            try await until { !old.isUsable }
+            try await eventually { !old.isUsable }
             #expect(await events.next()?.level == .warning)
         }
     }
@@ -68,7 +69,7 @@ struct MetadataRuleTests {
             _ = try await cluster.describe(topics: [])
             fake.script { _, _ in .hangUp }
             async let described = cluster.describe(topics: [])
-            try await until { await cluster.brokers.isEmpty }
+            try await eventually { await cluster.brokers.isEmpty }
             // Only the broker that is not a bootstrap server comes back.
             fake.script { broker, _ in broker == 0 ? .hangUp : nil }
             #expect(try await described.brokers.count == 2)

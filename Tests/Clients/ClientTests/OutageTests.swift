@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -91,7 +92,7 @@ struct OutageTests {
         (settings.producer.isIdempotent, settings.producer.deliveryTimeout) = (false, .seconds(600))
         try await withKafka(settings) { kafka async throws in
             try await kafka.enqueue("a", to: .text)
-            try await until { fake.count(.produce, at: 1) > 0 || fake.count(.metadata) > 20 }
+            try await eventually { fake.count(.produce, at: 1) > 0 || fake.count(.metadata) > 20 }
             #expect(fake.count(.metadata, at: 1) > 0)
             fake.script { $1.key == .produce ? Self.reply(to: $1, .noError) : nil }
         }
@@ -118,8 +119,8 @@ struct OutageTests {
                 let old = try await cluster.connection(
                     to: BrokerID(0), for: .producing, by: cluster.deadline)
                 try await kafka.send("a", to: .text)
-                try await until { fake.count(.produce) > seen }
-                try await until { !old.isUsable || fake.count(.produce, at: 1) > 0 }
+                try await eventually { fake.count(.produce) > seen }
+                try await eventually { !old.isUsable || fake.count(.produce, at: 1) > 0 }
             }
             #expect(fake.count(.produce, at: 1) > 0)
         }

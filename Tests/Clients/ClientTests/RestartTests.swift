@@ -1,6 +1,7 @@
 import ApusBrokerHarness
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusClient
@@ -31,7 +32,7 @@ struct RestartTests {
             return .hangUp
         }
         async let result = body()
-        try await until { calls.now >= 2 }
+        try await eventually { calls.now >= 2 }
         _ = standIn.take()
         try broker.restart()
         return try await result
@@ -76,7 +77,7 @@ struct RestartTests {
             for round in 0..<2 {
                 try await enqueue(round * 1000..<round * 1000 + 700, with: kafka)
                 // Some are there, some on their way, most not yet.
-                try await until { reports.delivered > round * 1000 + 20 }
+                try await eventually { reports.delivered > round * 1000 + 20 }
                 try await withOutage(of: broker) {
                     try await enqueue(round * 1000 + 700..<round * 1000 + 1000, with: kafka)
                 }

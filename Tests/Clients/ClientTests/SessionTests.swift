@@ -3,6 +3,7 @@ import ApusConnections
 import ApusNetworking
 import ApusPrimitives
 import ApusSecurity
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -80,7 +81,7 @@ import Testing
                     completed.change { $0.append((try? result.get()) == nil ? -1 : number) }
                 }
             }
-            try await until { completed.now.count == 20 }
+            try await eventually { completed.now.count == 20 }
         }
         let login = [APIKey.saslHandshake, .saslAuthenticate]
         #expect(

@@ -31,16 +31,6 @@ func withCluster<Result>(
     }
 }
 
-/// Waits until a condition holds; throws after a time that is long enough for everything.
-func until(_ condition: () async -> Bool) async throws {
-    let clock = PosixClock()
-    let end = clock.monotonic().adding(milliseconds: 60_000)
-    while await !condition() {
-        if clock.monotonic() > end { throw NeverHappened() }
-        try await Task.sleep(for: .milliseconds(2))
-    }
-}
-
 struct NeverHappened: Error {}
 
 /// The real clock, which a test can put forward.

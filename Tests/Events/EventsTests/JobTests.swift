@@ -1,5 +1,6 @@
 import ApusEventsNode
 import ApusLogShapes
+import ApusTestSupport
 import Testing
 
 /// Each job runs in several stages, so it loads its state and timers again, and is compared with a

@@ -1,5 +1,6 @@
 import ApusEventsNode
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @Suite(

@@ -129,17 +129,6 @@ func expect(
     return error
 }
 
-/// Waits for something that another process or thread is certain to bring about.
-func eventually(at location: SourceLocation = #_sourceLocation, _ holds: () async throws -> Bool)
-    async throws
-{
-    let deadline = ContinuousClock.now + .seconds(HangDeadline.seconds)
-    while try await !holds() {
-        try #require(.now < deadline, "it did not happen", sourceLocation: location)
-        try await Task.sleep(for: .milliseconds(50))
-    }
-}
-
 /// Starts a store, a node with a client, and three nodes, once for a suite.
 struct SharedBackends: SuiteTrait, TestScoping {
     struct Running: Sendable {

@@ -2,6 +2,7 @@ import ApusEventsNode
 import ApusLogShapes
 import ApusPrimitives
 import ApusTestDoubles
+import ApusTestSupport
 import Testing
 
 @Suite("A log goes on after whatever happens to its backend", .timeLimit(.minutes(5)))

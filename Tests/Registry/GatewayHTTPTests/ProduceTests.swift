@@ -1,6 +1,7 @@
 import ApusClient
 import ApusJSONText
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusGateway
@@ -151,14 +152,14 @@ import Testing
                 return try await wire.answer().status
             }
             var holders: [Wire] = []
-            try await site.repeating {
+            try await eventually {
                 holders.append(try await site.open(line, [Site.json, chunked]))
                 holders.last?.send(chunk: "[" + String(repeating: " ", count: 1020))
                 return try await probe() == 503
             }
             #expect(holders.count >= 16)
             holders.removeAll()
-            try await site.repeating { try await probe() == 400 }
+            try await eventually { try await probe() == 400 }
         }
     }
 

@@ -140,12 +140,6 @@ final class Site {
 
     /// Asks again until the response has this text.
     func ask(_ line: String, until text: String) async throws {
-        try await repeating { try await ask(line).body.contains(text) }
-    }
-
-    func repeating(until holds: () async throws -> Bool) async throws {
-        let clock = PosixClock()
-        let end = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-        while try await !holds() { try #require(clock.monotonic() < end) }
+        try await eventually { try await ask(line).body.contains(text) }
     }
 }

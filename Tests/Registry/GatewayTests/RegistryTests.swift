@@ -2,6 +2,7 @@ import ApusBrokerHarness
 import ApusClient
 import ApusJSONText
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusGateway
@@ -107,8 +108,7 @@ struct RegistryTests {
         _ = await running.call("POST /subjects/s/versions", int)
         try await withKafka(broker.address) { kafka in
             try await kafka.admin.deleteTopic("_schemas")
-            var missing = ""
-            while !missing.hasPrefix("503") { missing = await running.call("GET /schemas/ids/2") }
+            try await eventually { await running.call("GET /schemas/ids/2").hasPrefix("503") }
             let known = [
                 await running.call("GET /schemas/ids/1"),
                 await running.call("GET /subjects/s/versions/latest"),

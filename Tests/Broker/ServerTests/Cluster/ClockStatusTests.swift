@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusServer
@@ -20,10 +21,10 @@ struct ClockStatusTests {
         cluster.clocks[2] = MonthAhead()
         try cluster.start([1, 2, 3])
         let port = try #require(cluster.nodes[1]).listeners[0].port
-        try await settle {
+        try await eventually {
             try await cluster.apus("broker", "list", of: 1).count == 3
         }
-        try await settle {
+        try await eventually {
             let (code, output, _) = await cluster.run(["cluster"], at: port)
             let lines = output.split(separator: "\n").filter { $0.hasPrefix("the clock of") }
             #expect(lines.allSatisfy { $0.hasPrefix("the clock of broker 2 is 259") })

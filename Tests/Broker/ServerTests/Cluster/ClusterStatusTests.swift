@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -27,12 +28,12 @@ struct ClusterStatusTests {
                 "\(broker["broker"] ?? "") \(broker["state"] ?? "")"
             }
         }
-        try await settle { try await states() == ["1 active", "2 active", "3 active"] }
+        try await eventually { try await states() == ["1 active", "2 active", "3 active"] }
         let gone = leader % 3 + 1
         cluster.stop(gone)
         try cluster.connect(to: leader).createTopic("t")
-        try await settle { try await states().contains("\(gone) fenced") }
-        try await settle {
+        try await eventually { try await states().contains("\(gone) fenced") }
+        try await eventually {
             let quorum = try await cluster.apus("quorum", "status", of: leader).first
             let lags = (quorum?["voters"] as? [Object])?.compactMap { $0["lag"] as? Int } ?? []
             return lags.count == 3 && lags[gone - 1] > 0 && lags.count { $0 == 0 } == 2

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -46,7 +47,7 @@ import Testing
     @Test("the plan shows each replica's end, another one can be named, and lost tails are kept")
     func namedLeader() async throws {
         var plan: Object = [:]
-        try await settle {
+        try await eventually {
             plan = try await cluster.apus("partition", "elect", "--unclean", of: 1).first ?? [:]
             return (plan["replicas"] as? [Object])?.count { $0["live"] as? Bool == true } != 1
         }
@@ -64,7 +65,7 @@ import Testing
         let named = try await run("partition", "elect", "--unclean", "--leader", "3", "--execute")
         #expect(named.code == .success, "\(named)")
         try cluster.start([5])
-        try eventually { try partition()?.isrNodes.count == 3 }
+        try await eventually { try partition()?.isrNodes.count == 3 }
         #expect(try partition()?.leaderId == 3)
 
         let home = "\(cluster.directory)/5"

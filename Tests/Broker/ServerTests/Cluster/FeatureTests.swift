@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -79,13 +80,15 @@ import Testing
         #expect(try !levels(client).contains("kraft.version 1"))
         // Each controller has to say first that it knows the version.
         var answer: (code: ErrorCode?, message: String?) = (nil, nil)
-        try? eventually {
+        try? await eventually {
             answer = try update([("kraft.version", 1)], at: client)
             return answer.code == .noError
         }
         #expect(answer.code == .noError, "\(answer)")
         for node in 1...3 {
-            try eventually { try levels(cluster.connect(to: node)).contains("kraft.version 1") }
+            try await eventually {
+                try levels(cluster.connect(to: node)).contains("kraft.version 1")
+            }
         }
         #expect(try update([("kraft.version", 0)], at: client).code == .invalidUpdateVersion)
         let follower = try await cluster.quorum(asked: 1).leader % 3 + 1

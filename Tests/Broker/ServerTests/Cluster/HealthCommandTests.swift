@@ -67,7 +67,7 @@ struct HealthCommandTests {
         try cluster.start([1, 2, 3])
         let port = try #require(cluster.nodes[1]).listeners[0].port
         // On a busy machine the time may run out before that broker is asked.
-        try await settle {
+        try await eventually {
             let (code, output, _) = await cluster.run(["cluster"], at: port, timeout: "2s")
             return code == .failed && output.contains(":\(silent.endpoint.port)")
         }

@@ -1,6 +1,7 @@
 import ApusConnections
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing

@@ -1,5 +1,6 @@
 import ApusCoordination
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Glibc
 import LogCore
@@ -54,11 +55,11 @@ private struct NodeCycles {
         let (settings, threads) = (processSettings, try threadIDs)
         // The first cycles fill the runtime's caches.
         try await run(singleNodes: 1, clusters: min(count / 20, 1))
-        try await until { try threadIDs.isSubset(of: threads) }
+        try await eventually { try threadIDs.isSubset(of: threads) }
         let (descriptors, memory) = (try descriptorCount, try memoryInUse())
 
         try await run(singleNodes: count, clusters: count / 20)
-        try await until { try threadIDs.isSubset(of: threads) }
+        try await eventually { try threadIDs.isSubset(of: threads) }
         #expect(try descriptorCount == descriptors)
         let growth = try memoryInUse() - memory
         #expect(try growth < memorySlack, "the heap grew by \(growth) bytes")
@@ -81,7 +82,7 @@ private struct NodeCycles {
             watched = log
             try await cycle(log)
         }
-        try await until { watched == nil }
+        try await eventually { watched == nil }
     }
 
     /// Stops a node while a client, a transaction and a reader are still there.
@@ -124,7 +125,7 @@ private struct NodeCycles {
         }
         func cancel(_ id: Int) async throws {
             let (seen, start) = (log.all.count, start(id))
-            try await until { log.all.dropFirst(seen).contains { $0.contains(" logs, ") } }
+            try await eventually { log.all.dropFirst(seen).contains { $0.contains(" logs, ") } }
             start.cancel()
             await #expect(throws: CancellationError.self) { try await start.value }
         }

@@ -46,7 +46,7 @@ extension TemporaryCluster {
     /// Appends to partition 0 of topic t through whichever node leads it, and returns that node.
     @discardableResult func append(_ value: String) async throws -> Node {
         var leader: Node?
-        try await until {
+        try await eventually {
             for node in nodes where node.isRunning {
                 let code = await errorCode {
                     try await node.partition(0, of: "t").append(RecordBytes(value))
@@ -73,17 +73,6 @@ func errorCode(_ body: () async throws -> Any) async -> NodeError.Code? {
         Issue.record(error)
     }
     return nil
-}
-
-/// As `eventually`, but other tasks run meanwhile.
-func until(at location: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool)
-    async throws
-{
-    let end = ContinuousClock.now + .seconds(HangDeadline.seconds)
-    while try await !condition() {
-        try #require(.now < end, "it did not happen in time", sourceLocation: location)
-        try await Task.sleep(for: .milliseconds(2))
-    }
 }
 
 /// A directory that is deleted with this object.

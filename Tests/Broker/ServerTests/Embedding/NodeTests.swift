@@ -1,6 +1,7 @@
 import ApusPrimitives
 import ApusRecordFormat
 import ApusServer
+import ApusTestSupport
 import ApusWireProtocol
 import LogCore
 import Testing
@@ -52,7 +53,7 @@ struct NodeTests {
         let directory = String(path[..<(try #require(path.lastIndex(of: "/")))])
         #expect(try PosixFileSystem().attributes(directory) != nil)
         #expect(node.take()?.isRunning == true)
-        try await until { try PosixFileSystem().attributes(directory) == nil }
+        try await eventually { try PosixFileSystem().attributes(directory) == nil }
     }
 
     @Test(
@@ -68,7 +69,7 @@ struct NodeTests {
                     directory.settings(ofNode: id, controllers: ports),
                     options: .patient(logging: log))
             }
-            try await until { log.all.contains { $0.contains("0 logs") } }
+            try await eventually { log.all.contains { $0.contains("0 logs") } }
             start.cancel()
             await #expect(throws: CancellationError.self) { try await start.value }
         }
@@ -116,7 +117,7 @@ struct NodeTests {
         request.brokerId = 2
         #expect(try controller.connect().call(request, version: 0).errorCode == 0)
         let successor = try await Node.start(other.settings(ofNode: 2, controllers: ports))
-        try await until { !failures.all.isEmpty }
+        try await eventually { !failures.all.isEmpty }
         #expect(failures.all.count == 1)
         #expect(failures.all[0].hasPrefix("failed: another process has registered as broker 2"))
         #expect(await errorCode { try await replaced.createTopic("t") } == .failed)

@@ -1,6 +1,7 @@
 import ApusPrimitives
 import ApusRecordFormat
 import ApusServer
+import ApusTestSupport
 import ApusWireProtocol
 import LogCore
 import Testing
@@ -57,7 +58,7 @@ struct ReplicatedPartitionTests {
         let (cancelled, stopped, orphaned) = (follow(kept), follow(kept), follow(deleted))
         try await kept.append("a")
         try await deleted.append("a")
-        try await until { seen.all.count == 3 }
+        try await eventually { seen.all.count == 3 }
 
         cancelled.cancel()
         try await cancelled.value
@@ -142,7 +143,7 @@ struct ReplicatedPartitionTests {
             try await follower.follow(from: .earliest).prefix { $0.value != "end" }
                 .reduce(into: Set<String?>()) { $0.insert($1.value?.string) }
         }
-        try await until { try await follower.offset(of: .latest) > 0 }
+        try await eventually { try await follower.offset(of: .latest) > 0 }
         let error = await #expect(throws: NodeError.self) { try await follower.append("refused") }
         #expect(error?.code == .notLeader && error?.leader == leader.id)
         for _ in 0..<2 { try await cluster.append("a") }

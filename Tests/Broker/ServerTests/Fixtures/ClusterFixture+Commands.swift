@@ -48,12 +48,3 @@ extension ClusterFixture {
         return (try #require(quorum["leader"] as? Int), voters)
     }
 }
-
-/// Asks again until the answer is as wanted; fails the test after five minutes, as other tests may keep all
-/// threads busy.
-func settle(_ condition: () async throws -> Bool) async throws {
-    let end = ContinuousClock.now + .seconds(300)
-    while try await !condition() {
-        try #require(ContinuousClock.now < end, "it did not come about in five minutes")
-    }
-}

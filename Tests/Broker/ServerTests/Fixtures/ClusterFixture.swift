@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing
@@ -138,7 +139,9 @@ final class ClusterFixture {
                     clock: clock ?? posix.clock, random: posix.random, files: posix.files,
                     background: posix.background, log: log)
                 if let line = late[number] {
-                    try? eventually { log.all.contains { $0.contains(line) } }
+                    #expect(throws: Never.self) {
+                        try eventually { log.all.contains { $0.contains(line) } }
+                    }
                 }
                 started.add(
                     number,

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Synchronization
 import Testing
 

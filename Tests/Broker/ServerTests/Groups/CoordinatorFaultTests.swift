@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusTestDoubles
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 

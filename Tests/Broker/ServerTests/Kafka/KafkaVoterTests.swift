@@ -1,5 +1,6 @@
 import ApusNetworking
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing

@@ -1,5 +1,4 @@
 import ApusPrimitives
-import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -122,19 +121,6 @@ extension Array where Element == UInt8 {
 extension BrokerFixture {
     /// One scrape over a connection of its own.
     func scrape() throws -> PrometheusText { try HTTPClient(self).scrape() }
-}
-
-/// Waits until `condition` holds; fails the test at the `HangDeadline`.
-func eventually(at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool)
-    throws
-{
-    let clock = PosixClock()
-    let end = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-    while try !condition() {
-        try #require(
-            clock.monotonic() < end, "it did not come about in \(HangDeadline.seconds) s",
-            sourceLocation: location)
-    }
 }
 
 extension TestClient {

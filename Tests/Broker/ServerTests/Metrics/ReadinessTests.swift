@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -16,7 +17,9 @@ import Testing
         let statuses = Guarded<[Int?]>([])
         let log = cluster.log
         let prober = try PosixThread(name: "probe") {
-            try? eventually { log.all.contains { $0.contains("metrics at") } }
+            #expect(throws: Never.self) {
+                try eventually { log.all.contains { $0.contains("metrics at") } }
+            }
             let found = ["/livez", "/healthz", "/readyz"].map {
                 try? HTTPClient(port: port, of: log).get($0).status
             }

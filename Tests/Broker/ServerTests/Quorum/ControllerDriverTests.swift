@@ -1,6 +1,7 @@
 import ApusNetworking
 import ApusPrimitives
 import ApusTestDoubles
+import ApusTestSupport
 import ApusWireProtocol
 import Dispatch
 import Synchronization

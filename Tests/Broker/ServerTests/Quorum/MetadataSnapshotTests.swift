@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @Suite("Snapshots of a broker's metadata")

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -53,7 +54,7 @@ struct RecoveryTests {
                 $0.hasPrefix("t-")
             }
         }
-        try eventually { try logs(in: "a").count + logs(in: "b").count == 4 }
+        try await eventually { try logs(in: "a").count + logs(in: "b").count == 4 }
         cluster.stop(2)
         let kept = try logs(in: "b")
         try #require(!kept.isEmpty)
@@ -71,7 +72,7 @@ struct RecoveryTests {
         _ = try await cluster.apus(
             "topic", "create", "t", "--partitions", "2", "--replicas", "1", of: 1)
         cluster.stop(2)
-        try await settle {
+        try await eventually {
             try await cluster.apus("broker", "list", of: 1).last?["state"] as? String == "fenced"
         }
         let outcome = await cluster.run(
@@ -89,7 +90,7 @@ struct RecoveryTests {
             quorum: isStatic ? .named : .found(at: [1, 2, 3]))
         try cluster.start([1, 2, 3])
         try cluster.connect(to: 1).createTopic("kept", replicas: 3)
-        try eventually { try cluster.connect(to: 1).partitions(of: "kept").count == 1 }
+        try await eventually { try cluster.connect(to: 1).partitions(of: "kept").count == 1 }
         #expect(refusal { _ = try cluster.recoverQuorum(on: 1, "--execute") }.contains(".lock"))
         cluster.stop(1)
         try cluster.connect(to: 2).createTopic("lost", replicas: 2)
@@ -188,7 +189,7 @@ struct RecoveryTests {
         try file.write([Bytes([UInt8](repeating: 0xff, count: try file.size() - 70))], at: 70)
 
         try cluster.start([1])
-        try eventually { cluster.log.all.contains { $0.contains("cannot be loaded") } }
+        try await eventually { cluster.log.all.contains { $0.contains("cannot be loaded") } }
         let outcome = await cluster.run(["cluster"], at: try port(of: 1, in: cluster))
         #expect(outcome.code == .failed)
         #expect(outcome.output.contains("broker 1 has not loaded __consumer_offsets-1"))

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -21,7 +22,7 @@ struct VoterChangeTests {
         let leader = try await cluster.quorum(asked: 1).leader
         let others = (1...3).filter { $0 != leader }
         let port = cluster.ports[others[0] - 1]
-        try await settle {
+        try await eventually {
             await cluster.run(["quorum", "status"], at: port).output.hasPrefix("leader ")
         }
 
@@ -33,7 +34,7 @@ struct VoterChangeTests {
             let voters = try #require(quorum["voters"] as? [[String: Any]])
             return voters.contains { ($0["sinceFetchMs"] as? Int ?? 0) > 5000 }
         }
-        try await settle(isSilent)
+        try await eventually { try await isSilent() }
         let refused = await cluster.run(["quorum", "remove", "\(others[0])"], at: broker)
         #expect(refused.errors.contains("\(others[1]) cannot be heard"), "\(refused)")
         #expect(try await cluster.quorum(asked: leader).voters.count == 3)
@@ -56,7 +57,7 @@ struct VoterChangeTests {
         try client.createTopic("t", replicas: 3)
         let values = (0..<10).map { "\($0)" }
         var leader = 0
-        try eventually {
+        try await eventually {
             let partition = try client.partitions(of: "t").first
             leader = Int(partition?.leaderId ?? 0)
             return leader > 0 && partition?.isrNodes.count == 3
@@ -64,24 +65,24 @@ struct VoterChangeTests {
         let producer = try cluster.connect(to: leader)
         // The topic may be news to its leader.
         for value in values {
-            try eventually { try producer.produce("t", batch([value])).errorCode == 0 }
+            try await eventually { try producer.produce("t", batch([value])).errorCode == 0 }
         }
 
         cluster.stop(1)
         let other = try cluster.connect(to: 2)
         try other.createTopic("after")
         #expect(try other.partitions(of: "before").count == 1)
-        try eventually {
+        try await eventually {
             leader = Int(try other.partitions(of: "t").first?.leaderId ?? 0)
             return leader > 1
         }
         let reader = try cluster.connect(to: leader)
-        try eventually { try reader.values("t", from: 0) == values }
+        try await eventually { try reader.values("t", from: 0) == values }
 
         // Who is left says once whom it misses.
         cluster.stop(2)
         let line = "2 of its 3 voters have to run; no response from"
-        try eventually { cluster.log.all.contains { $0.contains(line) } }
+        try await eventually { cluster.log.all.contains { $0.contains(line) } }
         let said = cluster.log.all.filter { $0.contains(line) }
         #expect(said.count == 1)
         for gone in 1...2 {
@@ -106,7 +107,7 @@ struct VoterChangeTests {
             _ = try await cluster.apus("quorum", "remove", "3", of: 3)
             _ = try await cluster.apus("quorum", "add", cluster.address(of: 3), of: 3)
         }
-        try await settle {
+        try await eventually {
             let now = try await cluster.quorum(asked: 1).voters
             return now.count == 3 && now[3] != before[3] && now[1] == before[1]
         }
@@ -137,12 +138,12 @@ struct VoterChangeTests {
         let cluster = try quorum()
         let leader = try await cluster.quorum(asked: 1).leader
         _ = try await cluster.apus("quorum", "remove", "\(leader)", of: leader)
-        try await settle {
+        try await eventually {
             let now = try await cluster.quorum(asked: leader)
             return now.leader != leader && now.voters[leader] == nil && now.voters.count == 2
         }
         try cluster.connect(to: leader).createTopic("t")
         let other = try #require((1...3).first { $0 != leader })
-        try eventually { try cluster.connect(to: other).partitions(of: "t").count == 1 }
+        try await eventually { try cluster.connect(to: other).partitions(of: "t").count == 1 }
     }
 }

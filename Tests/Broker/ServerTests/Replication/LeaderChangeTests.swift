@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Synchronization
 import Testing

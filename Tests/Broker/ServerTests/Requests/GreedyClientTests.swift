@@ -1,5 +1,6 @@
 import ApusPrimitives
 import ApusSecurity
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 

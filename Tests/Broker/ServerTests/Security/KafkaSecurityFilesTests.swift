@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusServer
@@ -80,7 +81,7 @@ import Testing
             ])
         let login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER", endpoint]
         // On a busy machine the broker may get the issuer's keys only at a later attempt.
-        try await settle { try await failure(cluster, login + kafka) == nil }
+        try await eventually { try await failure(cluster, login + kafka) == nil }
 
         func module(secret: String, _ trust: String = Self.trust) -> [String] {
             let options = "clientId=app clientSecret=\(secret) scope=kafka \(trust)"

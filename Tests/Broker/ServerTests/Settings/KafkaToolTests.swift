@@ -1,5 +1,6 @@
 import ApusMetadata
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 

@@ -1,5 +1,6 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 

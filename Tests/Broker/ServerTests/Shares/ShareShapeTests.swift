@@ -1,6 +1,7 @@
 import ApusLogEngine
 import ApusLogShapes
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import LogCore
 import Testing

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -28,7 +29,7 @@ struct NewClusterTests {
         cluster.stopAll()
         try cluster.start([1, 2, 4])
         let client = try cluster.connect(to: 4)
-        try eventually { try client.partitions(of: "t").count == 1 }
+        try await eventually { try client.partitions(of: "t").count == 1 }
     }
 
     @Test("one waits for the others, and says for whom")
@@ -52,10 +53,10 @@ struct NewClusterTests {
         cluster.ownSettings[1] = ["controller.quorum.auto.join.enable=true"]
         try cluster.start([1])
         #expect(cluster.nodes[1]?.clusterID == id)
-        try eventually { try cluster.connect(to: 1).partitions(of: "t").count == 1 }
+        try await eventually { try cluster.connect(to: 1).partitions(of: "t").count == 1 }
         let line = "where it has no vote until it is added"
         #expect(cluster.log.all.contains { $0.contains(line) })
-        try await settle {
+        try await eventually {
             let now = try await cluster.quorum(asked: 1).voters
             return now.count == 3 && now[1] != before[1]
         }

@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -11,7 +12,11 @@ import Testing
             "listeners=PLAINTEXT://127.0.0.1:\(port),CONTROLLER://127.0.0.1:\(cluster.ports[0])"
         ]
         let client = try PosixThread(name: "client") {
-            try? eventually { log.all.contains { $0.contains("waiting for the metadata quorum") } }
+            #expect(throws: Never.self) {
+                try eventually {
+                    log.all.contains { $0.contains("waiting for the metadata quorum") }
+                }
+            }
             let isRefused = (try? TestClient(port: port)) == nil
             log.write(.info, "the client was \(isRefused ? "refused" : "accepted")")
         }

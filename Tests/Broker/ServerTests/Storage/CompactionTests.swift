@@ -27,12 +27,7 @@ import Testing
                 #expect(answer.errorCode == 0)
             }
         }
-        let clock = PosixClock()
-        let deadline = clock.monotonic().adding(milliseconds: HangDeadline.milliseconds)
-        while !enabled.log.all.contains(where: { $0.hasPrefix("info log t-0 cleaned from 0") }) {
-            try #require(clock.monotonic() < deadline, "nothing was cleaned")
-            clock.pause(milliseconds: 10)
-        }
+        try eventually { enabled.log.all.contains { $0.hasPrefix("info log t-0 cleaned from 0") } }
         #expect(try !clients[0].values("t", from: 0).contains("v0"))
         #expect(try clients[0].values("t", from: 38) == ["v38", "v39"])
         #expect(try clients[1].values("t", from: 0).contains("v0"))

@@ -1,5 +1,6 @@
 import ApusLogEngine
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -27,7 +28,7 @@ struct KeptFilesTests {
         let (code, output, _) = await cluster.run(["cluster"], at: port)
         #expect(code == .failed && output.contains(kept), "\(output)")
         removeTree(kept)
-        try await settle { await cluster.run(["cluster"], at: port).code == .success }
+        try await eventually { await cluster.run(["cluster"], at: port).code == .success }
     }
 
     @Test("a new log does not replace records that were put in its place while the broker ran")

@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -31,7 +32,7 @@ struct ConsumeTests {
 
     private func create(_ name: String, partitions: Int32, _ kafka: Kafka) async throws {
         _ = try await Admin(kafka.cluster).create(NewTopic(name: name, partitions: partitions))
-        try await until {
+        try await eventually {
             let found = try? await Admin(kafka.cluster).offsets(
                 of: (0..<partitions).map { TopicPartition(name, $0) }, at: .latest)
             return found?.values.allSatisfy { (try? $0.get()) != nil } == true
@@ -156,19 +157,19 @@ struct ConsumeTests {
             let (first, second, seen) = (Shared(0), Shared(0), Shared<[String]>([]))
             let one = member(kafka, settings, owns: first, seen: seen)
             defer { one.cancel() }
-            try await until { seen.now.count == 12 }
+            try await eventually { seen.now.count == 12 }
             let two = member(kafka, settings, owns: second, seen: seen)
             defer { two.cancel() }
-            try await until { first.now == 2 && second.now == 2 }
+            try await eventually { first.now == 2 && second.now == 2 }
             one.cancel()
             await #expect(throws: CancellationError.self) { try await one.value }
             try await Admin(kafka.cluster).setPartitions(of: "t", to: 5)
-            try await until { second.now == 5 }
+            try await eventually { second.now == 5 }
             for index in 0..<5 as Range<Int32> {
                 try await TestRecords.append(
                     1, to: TopicPartition("t", index), from: Timestamp(1), kafka.cluster)
             }
-            try await until { Set(seen.now).count == 17 }
+            try await eventually { Set(seen.now).count == 17 }
             two.cancel()
             _ = await two.result
             #expect(seen.now.count == 17 && first.now == 0)
@@ -182,10 +183,10 @@ struct ConsumeTests {
             let task = member(
                 kafka, kafka.settings.consumer, owns: owns, seen: seen, .pattern("t.?"))
             defer { task.cancel() }
-            try await until { seen.now.count == 3 }
+            try await eventually { seen.now.count == 3 }
             try await create("too-long", partitions: 1, kafka)
             try await create("tu", partitions: 1, kafka)
-            try await until { seen.now.count == 6 }
+            try await eventually { seen.now.count == 6 }
             #expect(owns.now == 2 && seen.now.last == "tu-0@2")
             task.cancel()
             _ = await task.result
@@ -203,7 +204,7 @@ struct ConsumeTests {
             let task = member(kafka, settings, owns: Shared(0), seen: Shared([]))
             defer { task.cancel() }
             let admin = Admin(kafka.cluster)
-            try await until {
+            try await eventually {
                 (try? await admin.describe(groups: ["g"])["g"]?.get())?.state
                     == "PreparingRebalance"
             }
@@ -231,7 +232,7 @@ struct ConsumeTests {
             #expect(try await errorKind(consume) == .offsetOutOfRange)
             settings.resetsOutOfRange = true
             try await consume()
-            try await until { losses.now.map { [$0.offset, $0.resumeOffset] } == [[9, 0]] }
+            try await eventually { losses.now.map { [$0.offset, $0.resumeOffset] } == [[9, 0]] }
             #expect(count == 3)
         }
     }

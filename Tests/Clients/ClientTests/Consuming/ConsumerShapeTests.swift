@@ -1,6 +1,7 @@
 import ApusBrokerHarness
 import ApusLogShapes
 import ApusPrimitives
+import ApusTestSupport
 import LogCore
 import Testing
 
@@ -86,7 +87,7 @@ struct ConsumerShapeTests {
         }
         if way == .read || way == .work { return }
         // A transaction's offsets count once its markers are written.
-        if way == .transform { try await until { await kafka.committed(by: group) == ends } }
+        if way == .transform { try await eventually { await kafka.committed(by: group) == ends } }
         #expect(await kafka.committed(by: group) == ends, "\(group)")
     }
 
@@ -110,7 +111,7 @@ struct ConsumerShapeTests {
     ) async throws {
         try await kafka.admin.alterSettings(
             ofGroup: group, ["share.isolation.level": "read_committed"])
-        try await until {
+        try await eventually {
             let settings = try? await Admin(kafka.cluster).settings(of: .group(group))
             return settings?.contains { $0.value == "read_committed" } == true
         }

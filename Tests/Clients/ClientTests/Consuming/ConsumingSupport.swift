@@ -1,4 +1,5 @@
 import ApusBrokerHarness
+import ApusTestSupport
 
 @testable import ApusClient
 
@@ -52,7 +53,7 @@ func serve(
         try await service()
     }
     defer { task.cancel() }
-    try await until { await isDone() || hasEnded.now }
+    try await eventually { await isDone() || hasEnded.now }
     task.cancel()
     do { try await task.value } catch is CancellationError {}
 }

@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -58,7 +59,7 @@ struct RecreatedTopicTests {
                 let record = try #require(try await records.first { $0.offset == 4 })
                 let (consumer, partition) = (records.consumer, record.topicPartition)
                 try await recreate(kafka)
-                if hasNoticed { try await until { losses.now > 0 } }
+                if hasNoticed { try await eventually { losses.now > 0 } }
                 if hasNoticed, isMarked { _ = try await records.first { $0.offset == 0 } }
                 switch commit {
                 case .automatic: break

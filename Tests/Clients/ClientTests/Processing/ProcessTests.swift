@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusClient
@@ -62,8 +63,8 @@ struct ProcessTests {
                     done.change { $0.append(value) }
                 }
             }
-            try await until { done.now.count == 3 }
-            try await until { await committed(kafka) == 1 }
+            try await eventually { done.now.count == 3 }
+            try await eventually { await committed(kafka) == 1 }
             #expect(done.now.filter { $0 != "a0" } == ["c3", "c4"])
             service.cancel()
             gate.succeed()
@@ -89,7 +90,7 @@ struct ProcessTests {
                     }
                 }
             }
-            try await until { await committed(kafka) == 1 && isWaiting.now }
+            try await eventually { await committed(kafka) == 1 && isWaiting.now }
             await stop(service)
             #expect(await committed(kafka) == 1)
             #expect(
@@ -113,8 +114,8 @@ struct ProcessTests {
                     throw Broken()
                 }
             }
-            try await until { await committed(kafka, "jobs-retry-0") == 1 }
-            try await until { await committed(kafka) == 3 }
+            try await eventually { await committed(kafka, "jobs-retry-0") == 1 }
+            try await eventually { await committed(kafka) == 3 }
             await stop(service)
             try #require(
                 calls.now.map(\.topic) == ["jobs", "jobs", "jobs", "jobs-retry-0", "jobs-retry-0"])
@@ -146,7 +147,7 @@ struct ProcessTests {
                     throw UnprocessableRecord(try record.value)
                 }
             }
-            try await until { await committed(kafka) == 2 }
+            try await eventually { await committed(kafka) == 2 }
             await stop(service)
             #expect(try await deadLetters(kafka).map(\.rawValue) == ["spam", [0xff]])
             #expect(calls.now == 2)
@@ -180,7 +181,7 @@ struct ProcessTests {
                     jobs, group: "g", retry: [.topic(after: .zero)], settings: settings
                 ) { record in seen.change { $0.append(record.rawValue) } }
             }
-            try await until { await committed(kafka, "jobs-retry-0") == 2 }
+            try await eventually { await committed(kafka, "jobs-retry-0") == 2 }
             await stop(service)
             #expect(seen.now == ["g"])
         }
@@ -205,12 +206,12 @@ struct ProcessTests {
                 }
             }
             let one = member()
-            try await until { started.now == [0] }
+            try await eventually { started.now == [0] }
             let other = member()
-            try await until { (try? await kafka.admin.describeGroup("g"))?.members.count == 2 }
+            try await eventually { (try? await kafka.admin.describeGroup("g"))?.members.count == 2 }
             gate.succeed()
-            try await until { started.now.count >= 2 }
-            try await until { (try? await kafka.admin.describeGroup("g"))?.state == "Stable" }
+            try await eventually { started.now.count >= 2 }
+            try await eventually { (try? await kafka.admin.describeGroup("g"))?.state == "Stable" }
             #expect(await committed(kafka) ?? 0 >= 1)
             await stop(one)
             await stop(other)
@@ -233,9 +234,9 @@ struct ProcessTests {
                     steps.change { $0.append("cancelled") }
                 }
             }
-            try await until { steps.now == ["started"] }
+            try await eventually { steps.now == ["started"] }
             try await kafka.consume(jobs, group: "g", settings: settings) { _ in
-                try await until { steps.now.count == 2 }
+                try await eventually { steps.now.count == 2 }
             }
             #expect(try await errorKind { try await service.value } == .fenced)
             #expect(try await kafka.admin.committedOffsets(of: "g").values.allSatisfy { $0 == 0 })

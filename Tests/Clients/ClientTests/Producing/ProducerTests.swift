@@ -1,6 +1,7 @@
 import ApusBrokerHarness
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusClient
@@ -29,7 +30,7 @@ struct ProducerTests {
 
             let tombstone = ProducerRecord(topic: "t", value: nil, timestamp: 17)
             #expect(try await cluster.kafka { $0.acks = .none }.send(tombstone).offset == nil)
-            try await until { (try? await cluster.storedRecords().count) == values.count + 1 }
+            try await eventually { (try? await cluster.storedRecords().count) == values.count + 1 }
             let last = try #require(try await cluster.storedRecords().last)
             #expect(last.key == nil && last.value == nil)
         }
@@ -131,7 +132,7 @@ struct ProducerTests {
             let reports = Reports()
             let kafka = cluster.kafka { ($0.linger, $0.interceptors) = (.seconds(300), [reports]) }
             let sending = Task { try await kafka.send("a", to: .text) }
-            try await until {
+            try await eventually {
                 kafka.metrics["buffer-available-bytes"] ?? .infinity < 32 * 1_048_576
             }
             sending.cancel()
@@ -149,7 +150,7 @@ struct ProducerTests {
         let broker = try TestBroker()
         try await withCluster(broker.endpoint) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 1))
-            try await until { (try? await cluster.topic("t")) != nil }
+            try await eventually { (try? await cluster.topic("t")) != nil }
             var settings = cluster.kafka().settings
             settings.closeTimeout = .milliseconds(50)
             let kafka = Kafka(cluster, settings: settings)

@@ -2,6 +2,7 @@ import ApusBrokerHarness
 import ApusNetworking
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -78,12 +79,12 @@ func withTopic(
         var topic = NewTopic(name: "t", partitions: partitions)
         for setting in settings { topic.settings.append(setting) }
         _ = try await Admin(cluster).create(topic)
-        try await until { (try? await cluster.topic("t")) != nil }
+        try await eventually { (try? await cluster.topic("t")) != nil }
         if transactionVersion < 2 {
             let name = "transaction.version"
             try await Admin(cluster).update(
                 FeatureUpdate([(name, transactionVersion)], .downgrade, isTrial: false))
-            try await until {
+            try await eventually {
                 let features = try? await Admin(cluster).features()
                 return features?.first { $0.name == name }?.level == transactionVersion
             }

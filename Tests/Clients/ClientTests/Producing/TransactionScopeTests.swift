@@ -1,6 +1,7 @@
 import ApusBrokerHarness
 import ApusPrimitives
 import ApusRecordFormat
+import ApusTestSupport
 import Testing
 
 @testable import ApusClient
@@ -11,7 +12,7 @@ struct TransactionScopeTests {
     private func expectLog(_ expected: [String], _ cluster: Cluster, partition: Int32 = 0)
         async throws
     {
-        try await until {
+        try await eventually {
             (try? await cluster.storedRecords(partition: partition).count) ?? 0 >= expected.count
         }
         let stored = try await cluster.storedRecords(partition: partition)
@@ -125,7 +126,7 @@ struct TransactionScopeTests {
             ["transaction.state.log.num.partitions=1"], port: TestBroker.freePort())
         try await withCluster(broker.endpoint) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "t", partitions: 1))
-            try await until { (try? await cluster.topic("t")) != nil }
+            try await eventually { (try? await cluster.topic("t")) != nil }
             try await cluster.kafka().transaction(id: "x") { transaction in
                 for value in ["a", "b"] {
                     try await transaction.send(value, to: .text)

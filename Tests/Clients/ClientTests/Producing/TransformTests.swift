@@ -1,4 +1,5 @@
 import ApusPrimitives
+import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
@@ -15,7 +16,7 @@ struct TransformTests {
     ) async throws {
         try await withTopic(transactionVersion: version) { cluster in
             _ = try await Admin(cluster).create(NewTopic(name: "out", partitions: 1))
-            try await until { (try? await cluster.topic("out")) != nil }
+            try await eventually { (try? await cluster.topic("out")) != nil }
             let kafka = cluster.kafka()
             for value in Self.input { try await kafka.enqueue(value, to: .text) }
             try await kafka.flush()
@@ -59,7 +60,7 @@ struct TransformTests {
                     seen.append(try record.value)
                     try await transaction.send(record.value, to: output)
                     guard seen.count == 5 else { continue }
-                    try await until { consumer.now != nil }
+                    try await eventually { consumer.now != nil }
                     var leave = LeaveGroupRequest()
                     (leave.groupId, leave.members) = ("g", [.init()])
                     leave.members[0].memberId = try #require(consumer.now?.groupMetadata).memberID
@@ -116,11 +117,11 @@ struct TransformTests {
         try await withTopic { cluster in
             let kafka = cluster.kafka()
             try await kafka.transaction(id: "writer") { _ = try await $0.send("one", to: .text) }
-            try await until { (try? await cluster.storedRecords().count) == 2 }
+            try await eventually { (try? await cluster.storedRecords().count) == 2 }
             try await kafka.transform(.text, group: "g", transactionalID: "x", until: .end) {
                 _, _ in
             }
-            try await until { await kafka.committed().first != nil }
+            try await eventually { await kafka.committed().first != nil }
             #expect(await kafka.committed() == [2])
         }
     }
@@ -139,7 +140,7 @@ struct TransformTests {
                     .text, group: "g", transactionalID: "x", settings: settings, hooks: hooks
                 ) { _, _ in throw NeverHappened() }
             }
-            try await until { consumer.now?.positions.count == 2 }
+            try await eventually { consumer.now?.positions.count == 2 }
             try await kafka.send("failed", to: .text, partition: 0)
             await #expect(throws: NeverHappened.self) { try await first.value }
             try await kafka.send("quiet", to: .text, partition: 1)

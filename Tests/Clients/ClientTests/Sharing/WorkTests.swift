@@ -1,5 +1,6 @@
 import ApusBrokerHarness
 import ApusPrimitives
+import ApusTestSupport
 import Testing
 
 @testable import ApusClient
@@ -43,7 +44,7 @@ import Testing
                     "errors.deadletterqueue.topic.name": "dlq.jobs",
                     "errors.deadletterqueue.copy.record.enable": "true",
                 ])
-            try await until {
+            try await eventually {
                 let settings = try? await Admin(kafka.cluster).settings(of: .group("g"))
                 return settings?.contains { $0.value == "dlq.jobs" } == true
             }
@@ -58,7 +59,7 @@ import Testing
                     }
                 }
             }
-            try await until {
+            try await eventually {
                 (try? await kafka.admin.startOffsets(ofShareGroup: "g")) == [partition: 6]
             }
             await stop(worker)
@@ -92,7 +93,7 @@ import Testing
                     }
                 }
             }
-            try await until { begun.now.count == 2 }
+            try await eventually { begun.now.count == 2 }
             let group = try await kafka.admin.describeGroup("g")
             #expect(group.groupProtocol == "share")
             #expect(group.members.map(\.assignment) == [[partition], [partition]])
