@@ -21,11 +21,11 @@ import Testing
     }
 
     private func createTopic() async throws {
-        try await settle { try await cluster.apus("broker", "list", of: 1).count == 3 }
+        try await eventually { try await cluster.apus("broker", "list", of: 1).count == 3 }
         try await setCordon(of: "3", to: "*")
         _ = try await cluster.apus(
             "topic", "create", "t", "--partitions", "6", "--replicas", "2", of: 1)
-        try await settle { try await held() == [6, 6, 0] }
+        try await eventually { try await held() == [6, 6, 0] }
     }
 
     private func setCordon(of broker: String, to value: String) async throws {
@@ -60,7 +60,9 @@ import Testing
         let (client, value) = (
             try cluster.connect(to: leader), String(repeating: "x", count: 900_000)
         )
-        for _ in 0..<4 { try eventually { try client.produce("t", batch([value])).errorCode == 0 } }
+        for _ in 0..<4 {
+            try await eventually { try client.produce("t", batch([value])).errorCode == 0 }
+        }
         try await setCordon(of: "3", to: "")
         let port = cluster.nodes[1]?.listeners[0].port ?? 0
         let move = ["partition", "reassign", "t:0", "--replicas", "3", "--execute"]
@@ -68,7 +70,7 @@ import Testing
         stop.make()
         let interrupted = await cluster.run(move + ["--throttle", "1kB"], at: port, stop: stop)
         #expect(interrupted.code == .failed && interrupted.errors.contains("--throttle 1000"))
-        try await settle { try await throttles().count == 8 }
+        try await eventually { try await throttles().count == 8 }
         let set = try await throttles()
         #expect(set.contains("follower.replication.throttled.replicas=0:3"))
         #expect(set.contains("leader.replication.throttled.replicas=0:1,0:2"))
@@ -78,8 +80,8 @@ import Testing
         let words = cancels ? ["--cancel"] : ["--throttle", "1GB"]
         let end = await cluster.run(["partition", "reassign", "--execute"] + words, at: port)
         #expect(end.code == .success && end.errors.contains("throttle is removed"), "\(end)")
-        try await settle { try await throttles().isEmpty }
-        try await settle { try await held() == [6, 6, cancels ? 0 : 1] }
+        try await eventually { try await throttles().isEmpty }
+        try await eventually { try await held() == [6, 6, cancels ? 0 : 1] }
         let unset = try await cluster.apus(
             "config", "get", "--broker", "1", "leader.replication.throttled.rate", of: 1)
         #expect(unset.map { $0["source"] as? String } == ["default"])
@@ -92,18 +94,18 @@ import Testing
         _ = try await cluster.apus(
             "config", "set", "--all-brokers", "cluster.balance.enable=true",
             "cluster.balance.interval.ms=100", of: 1)
-        try await settle {
+        try await eventually {
             let (replicas, leaders) = (try await held(), try await held("leads"))
             return replicas == [4, 4, 4] && !leaders.contains(0)
         }
-        try await settle { await run("cluster").output.contains("balancer: nothing to move\n") }
+        try await eventually { await run("cluster").output.contains("balancer: nothing to move\n") }
         #expect(cluster.log.all.contains { $0.contains("to spread its topic evenly") })
     }
 
     @Test("a broker is drained, loses its vote, and is unregistered after it has stopped")
     func decommission() async throws {
         try await createTopic()
-        try await settle {
+        try await eventually {
             await run("partition", "reassign", "--balance").output == "nothing to do\n"
         }
         let refused = await run("broker", "decommission", "2")
@@ -116,7 +118,7 @@ import Testing
             errors: Output(.memory), workingDirectory: "/")
         shell.stop.make()
         let address = "127.0.0.1:\(try #require(cluster.nodes[1]).listeners[0].port)"
-        try await settle {
+        try await eventually {
             _ = await Apus.run(
                 ["broker", "decommission", "2", "-b", address, "--timeout", "10m"], shell)
             shell.output.flush()
@@ -129,7 +131,7 @@ import Testing
         cluster.stop(2)
         let last = await run("broker", "decommission", "2")
         #expect(last.code == .success && last.output.hasSuffix("broker 2 is decommissioned\n"))
-        try await settle { try await held() == [6, 6] }
+        try await eventually { try await held() == [6, 6] }
         #expect(
             await run("broker", "decommission", "2").output
                 == "broker 2 is not part of the cluster\n")
