@@ -1,15 +1,13 @@
-internal import ApusPrimitives
-
 extension ByteWriter {
     /// The text's UTF-8, without a length.
-    mutating func write(utf8 text: String) {
+    fileprivate mutating func write(utf8 text: String) {
         var text = text
         text.withUTF8 { unsafe write(raw: UnsafeRawBufferPointer($0)) }
     }
 }
 
 /// A number as the text format shows it.
-enum MetricValue: Sendable, Equatable {
+package enum MetricValue: Sendable, Equatable {
     case integer(UInt64)
     /// Where Kafka says -1 for none.
     case signed(Int64)
@@ -17,8 +15,8 @@ enum MetricValue: Sendable, Equatable {
     case decimal(UInt64, places: Int)
 
     /// A quantity that cannot be negative; one that is counts as zero.
-    static func count(_ number: Int64) -> MetricValue { .integer(UInt64(max(number, 0))) }
-    static func count(_ number: Int) -> MetricValue { .integer(UInt64(max(number, 0))) }
+    package static func count(_ number: Int64) -> MetricValue { .integer(UInt64(max(number, 0))) }
+    package static func count(_ number: Int) -> MetricValue { .integer(UInt64(max(number, 0))) }
 
     var text: String {
         switch self {
@@ -37,28 +35,30 @@ enum MetricValue: Sendable, Equatable {
 /// Writes samples in Prometheus' text format 0.0.4, line by line.
 ///
 /// A sample is its name, then its labels, then its value.
-struct ExpositionWriter: ~Copyable {
+package struct ExpositionWriter: ~Copyable {
+    package static let contentType = "text/plain; version=0.0.4; charset=utf-8"
+
     private var bytes: ByteWriter
     private var hasLabels = false
 
-    init(capacity: Int) { bytes = ByteWriter(capacity: capacity) }
+    package init(capacity: Int) { bytes = ByteWriter(capacity: capacity) }
 
-    var count: Int { bytes.count }
+    package var count: Int { bytes.count }
 
-    consuming func finish() -> Bytes { bytes.finish() }
+    package consuming func finish() -> Bytes { bytes.finish() }
 
-    mutating func head(of name: String, help: String, type: String) {
+    package mutating func head(of name: String, help: String, type: String) {
         bytes.write(utf8: "# HELP \(name) ")
         escape(help, quotes: false)
         bytes.write(utf8: "\n# TYPE \(name) \(type)\n")
     }
 
-    mutating func name(_ name: String, suffix: String = "") {
+    package mutating func name(_ name: String, suffix: String = "") {
         bytes.write(utf8: name)
         bytes.write(utf8: suffix)
     }
 
-    mutating func label(_ name: String, _ value: String) {
+    package mutating func label(_ name: String, _ value: String) {
         bytes.write(utf8: hasLabels ? "," : "{")
         hasLabels = true
         bytes.write(utf8: name)
@@ -67,7 +67,7 @@ struct ExpositionWriter: ~Copyable {
         bytes.write(utf8: "\"")
     }
 
-    mutating func value(_ value: MetricValue) {
+    package mutating func value(_ value: MetricValue) {
         bytes.write(utf8: hasLabels ? "} " : " ")
         hasLabels = false
         bytes.write(utf8: value.text)

@@ -123,7 +123,7 @@ extension HTTPResponse {
 
     /// - Parameter exposition: nil in response to HEAD.
     fileprivate static func scrape(_ exposition: Exposition?) -> HTTPResponse {
-        var response = HTTPResponse(.ok, contentType: Exposition.contentType)
+        var response = HTTPResponse(.ok, contentType: ExpositionWriter.contentType)
         (response.stream, response.omitsLength) = (exposition, exposition == nil)
         return response
     }

@@ -62,8 +62,6 @@ struct MetricFamily: Sendable {
 
 /// What a scrape says, made piece by piece.
 struct Exposition: Sendable {
-    static let contentType = "text/plain; version=0.0.4; charset=utf-8"
-
     private let families: [MetricFamily]
     private var family = 0
     private var row = 0

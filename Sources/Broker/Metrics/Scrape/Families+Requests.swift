@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import ApusRequests
 internal import ApusWireProtocol
 

@@ -1,4 +1,5 @@
 internal import ApusGroupsAndTransactions
+internal import ApusPrimitives
 
 extension ScrapeSource {
     /// Share partitions whose state this broker stores.

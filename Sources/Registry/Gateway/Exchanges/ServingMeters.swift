@@ -19,13 +19,13 @@ final class ServingMeters: Sendable {
     }
 
     func metrics(logins: UserLogins, streams: Int) -> [GatewayMetric] {
-        let counts = responses.withLock { $0 }.map { kind, count in
-            (labels: #"listener="\#(kind.part.rawValue)",status="\#(kind.status)""#, value: count)
+        let counts = responses.withLock { $0 }.sorted {
+            ($0.key.part.rawValue, $0.key.status) < ($1.key.part.rawValue, $1.key.status)
         }
         func metric(_ name: String, _ help: String, _ value: Int64) -> GatewayMetric {
             GatewayMetric(
                 name: "apus_gateway_\(name)", help: help, isCounter: name.hasSuffix("_total"),
-                samples: [(labels: "", value: value)])
+                samples: [([:], .signed(value))])
         }
         let (written, failed, read) = (
             recordsWritten.load(ordering: .relaxed), recordsFailed.load(ordering: .relaxed),
@@ -35,7 +35,10 @@ final class ServingMeters: Sendable {
             GatewayMetric(
                 name: "apus_gateway_responses_total",
                 help: "HTTP responses by listener and status.",
-                isCounter: true, samples: counts.sorted { $0.labels < $1.labels }),
+                isCounter: true, 
+                samples: counts.map { kind, count in
+                    (["listener": kind.part.rawValue, "status": "\(kind.status)"], .signed(count))
+                }),
             metric("records_written_total", "Records that brokers have acknowledged.", written),
             metric("records_failed_total", "Records that were sent and not acknowledged.", failed),
             metric("records_read_total", "Records that were read for callers.", read),

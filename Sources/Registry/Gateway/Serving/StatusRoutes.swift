@@ -19,8 +19,7 @@ final class StatusRoutes: Sendable {
             request.method == "GET" || request.method == "HEAD"
         else { return nil }
         if request.path == "/metrics" {
-            return HTTPResponse(
-                .ok, contentType: "text/plain; version=0.0.4; charset=utf-8", body: Bytes(metrics))
+            return HTTPResponse(.ok, contentType: ExpositionWriter.contentType, body: metrics)
         }
         // During an outage it still serves the schemas that it knows, so it should still get requests.
         let isLoading = registry != nil && registry?.known == nil
@@ -29,53 +28,43 @@ final class StatusRoutes: Sendable {
             isLoading ? .unavailable : .ok, contentType: "text/plain", body: Bytes(text + "\n"))
     }
 
-    private var metrics: String {
-        var text = ""
-        func head(_ name: String, _ help: String, isCounter: Bool) {
-            text += "# HELP \(name) \(help)\n# TYPE \(name) \(isCounter ? "counter" : "gauge")\n"
-        }
+    private var metrics: Bytes {
+        var writer = ExpositionWriter(capacity: 4096)
         var all = registryMetrics + (others.withLock { $0 }?() ?? [])
         all.append(
             GatewayMetric(
                 name: "apus_build_info", help: "Always 1; the label has the version.",
                 isCounter: false,
-                samples: [("version=\"\(Release.version)\"", 1)]))
+                samples: [(["version": Release.version], .integer(1))]))
         if let usage = ProcessUsage(files) {
-            let (seconds, rest) = usage.processorHundredths.quotientAndRemainder(dividingBy: 100)
-            head("process_cpu_seconds_total", "Processor time used, in seconds.", isCounter: true)
-            text += "process_cpu_seconds_total \(seconds).\(rest / 10)\(rest % 10)\n"
+            let seconds = MetricValue.decimal(UInt64(clamping: usage.processorHundredths), places: 2)
+            all.insert(
+                GatewayMetric(
+                    name: "process_cpu_seconds_total", help: "Processor time used, in seconds.",
+                    isCounter: true, samples: [([:], seconds)]), at: 0)
             all.append(
                 Self.gauge("process_resident_memory_bytes", "Memory in use.", usage.residentBytes))
             all.append(
                 Self.gauge("process_open_fds", "Open files and sockets.", usage.openDescriptors))
         }
-        for metric in all {
-            head(metric.name, metric.help, isCounter: metric.isCounter)
-            for (labels, value) in metric.samples {
-                text += "\(metric.name)\(labels.isEmpty ? "" : "{\(labels)}") \(value)\n"
-            }
-        }
-        return text
+        for metric in all { metric.write(into: &writer) }
+        return writer.finish()
     }
 
     private static func gauge(_ name: String, _ help: String, _ value: some BinaryInteger)
         -> GatewayMetric
     {
         GatewayMetric(
-            name: name, help: help, isCounter: false, samples: [("", Int64(clamping: value))])
+            name: name, help: help, isCounter: false, samples: [([:], .signed(Int64(clamping: value)))])
     }
 
     private var registryMetrics: [GatewayMetric] {
         guard let registry else { return [] }
         let replica = registry.log.snapshot?.replica ?? LogReplica()
-        func counter(
-            _ name: String, _ help: String, _ samples: KeyValuePairs<String, RegistryMeters.Counter>
-        )
-            -> GatewayMetric
-        {
+        func counter(_ name: String, _ help: String, _ counter: RegistryMeters.Counter) -> GatewayMetric {
             GatewayMetric(
                 name: "apus_registry_\(name)_total", help: help, isCounter: true,
-                samples: samples.map { ($0.key, registry.meters[$0.value]) })
+                samples: [([:], .signed(registry.meters[counter]))])
         }
         return [
             Self.gauge(
@@ -89,16 +78,20 @@ final class StatusRoutes: Sendable {
                 "apus_registry_offset", "The next offset to read in the topic.", replica.position),
             counter(
                 "catch_ups", "Requests for the end of the topic that readers shared.",
-                ["": .catchUps]),
+                .catchUps),
             counter(
                 "transactions", "Committed transactions, each with one or more changes.",
-                ["": .transactions]),
+                .transactions),
             counter(
                 "write_retries", "Attempts that were fenced or failed, and were repeated.",
-                ["": .retries]),
-            counter(
-                "skipped_records", "Records of the topic that had no effect.",
-                ["reason=\"unreadable\"": .unreadable, "reason=\"id_conflict\"": .idConflicts]),
+                .retries),
+            GatewayMetric(
+                name: "apus_registry_skipped_records_total",
+                help: "Records of the topic that had no effect.", isCounter: true,
+                samples: [
+                    (["reason": "unreadable"], .signed(registry.meters[.unreadable])),
+                    (["reason": "id_conflict"], .signed(registry.meters[.idConflicts])),
+                ]),
         ]
     }
 }

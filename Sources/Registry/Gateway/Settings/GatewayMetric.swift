@@ -1,8 +1,19 @@
+internal import ApusPrimitives
+
 /// One family of Prometheus' text format.
 struct GatewayMetric: Sendable {
     var name: String
     var help: String
     var isCounter: Bool
-    /// Labels are as they stand between the braces, such as `status="2xx"`, or empty.
-    var samples: [(labels: String, value: Int64)]
+    var samples: [(labels: KeyValuePairs<String, String>, value: MetricValue)]
+
+    /// A family without samples still has its head.
+    func write(into writer: inout ExpositionWriter) {
+        writer.head(of: name, help: help, type: isCounter ? "counter" : "gauge")
+        for sample in samples {
+            writer.name(name)
+            for (label, value) in sample.labels { writer.label(label, value) }
+            writer.value(sample.value)
+        }
+    }
 }
