@@ -129,16 +129,8 @@ package enum ObjectStoreURL: Sendable, Hashable, CustomStringConvertible {
     }
 
     private static func decoded(_ text: String) throws(Invalid) -> String {
-        var (rest, bytes) = (Array(text.utf8)[...], [UInt8]())
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { throw Invalid("write a % in the URL as %25") }
-            bytes.append(UInt8(digits[0] * 16 + digits[1]))
-            rest = rest.dropFirst(2)
+        guard let bytes = PercentEncoding.decoded(text.utf8) else {
+            throw Invalid("write a % in the URL as %25")
         }
         guard let decoded = Bytes(bytes).text else {
             throw Invalid("the URL's prefix is not UTF-8")

@@ -1,4 +1,5 @@
 package import ApusNetworking
+internal import ApusPrimitives
 
 /// An `http://` or `https://` URL.
 package struct HTTPAddress: Hashable, Sendable {
@@ -53,18 +54,6 @@ package struct HTTPAddress: Hashable, Sendable {
 
     /// Undoes percent-encoding. nil if an escape is incomplete, or the result is not UTF-8.
     package static func unescaped(_ text: some StringProtocol) -> String? {
-        var bytes: [UInt8] = []
-        var rest = Array(text.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == 0x25 else {
-                bytes.append(byte)
-                continue
-            }
-            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { return nil }
-            bytes.append(UInt8(digits[0] << 4 | digits[1]))
-            rest.removeFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
+        PercentEncoding.decoded(text.utf8).flatMap { String(validating: $0, as: UTF8.self) }
     }
 }

@@ -13,16 +13,15 @@ struct SchemaURI {
         let parts = text.utf8.split(
             separator: UInt8(ascii: "#"), maxSplits: 1, omittingEmptySubsequences: false)
         resource = String(decoding: parts[0], as: UTF8.self)
-        var bytes: [UInt8] = []
-        var rest = parts.count == 2 ? Array(parts[1])[...] : []
-        while let byte = rest.popFirst() {
-            let escaped =
-                byte == UInt8(ascii: "%")
-                ? UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) : nil
-            bytes.append(escaped ?? byte)
-            if escaped != nil { rest = rest.dropFirst(2) }
+        // Stored schemas must keep their meaning. So an escape may have one digit at the end or after a
+        // sign, and any other percent sign stands for itself.
+        let bytes = PercentEncoding.decoded(parts.dropFirst().joined()) { rest in
+            guard let byte = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
+            else { return UInt8(ascii: "%") }
+            rest = rest.dropFirst(2)
+            return byte
         }
-        fragment = String(decoding: bytes, as: UTF8.self)
+        fragment = String(decoding: bytes ?? [], as: UTF8.self)
     }
 
     /// The steps of the fragment if it is a JSON pointer, and nil if it is an anchor.
