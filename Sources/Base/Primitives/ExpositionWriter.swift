@@ -1,7 +1,7 @@
 extension ByteWriter {
     /// The text's UTF-8, without a length.
     fileprivate mutating func write(utf8 text: String) {
-        var text = text
+        package var text = text
         text.withUTF8 { unsafe write(raw: UnsafeRawBufferPointer($0)) }
     }
 }

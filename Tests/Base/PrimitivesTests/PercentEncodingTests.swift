@@ -8,7 +8,8 @@ import Testing
         #expect(PercentEncoding.decoded("%ff%00".utf8) == [0xff, 0])
     }
 
-    @Test("the caller decides about a malformed escape", arguments: ["%", "a%4", "%+4", "%4g", "%é"])
+    @Test(
+        "the caller decides about a malformed escape", arguments: ["%", "a%4", "%+4", "%4g", "%é"])
     func malformed(text: String) {
         #expect(PercentEncoding.decoded(text.utf8) == nil)
         #expect(PercentEncoding.decoded(text.utf8) { _ in UInt8(ascii: "%") } == Array(text.utf8))

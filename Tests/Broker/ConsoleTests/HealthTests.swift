@@ -1,4 +1,4 @@
-import ApusHTTP
+internal import ApusHTTP
 internal import ApusHealth
 import ApusJSONText
 internal import ApusNetworking

@@ -1,5 +1,6 @@
 internal import ApusHTTP
 internal import ApusNetworking
+internal import ApusPrimitives
 internal import Synchronization
 
 /// What the listeners have done since the start. Callable from any thread.
@@ -35,7 +36,7 @@ final class ServingMeters: Sendable {
             GatewayMetric(
                 name: "apus_gateway_responses_total",
                 help: "HTTP responses by listener and status.",
-                isCounter: true, 
+                isCounter: true,
                 samples: counts.map { kind, count in
                     (["listener": kind.part.rawValue, "status": "\(kind.status)"], .signed(count))
                 }),

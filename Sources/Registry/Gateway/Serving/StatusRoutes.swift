@@ -37,7 +37,8 @@ final class StatusRoutes: Sendable {
                 isCounter: false,
                 samples: [(["version": Release.version], .integer(1))]))
         if let usage = ProcessUsage(files) {
-            let seconds = MetricValue.decimal(UInt64(clamping: usage.processorHundredths), places: 2)
+            let seconds = MetricValue.decimal(
+                UInt64(clamping: usage.processorHundredths), places: 2)
             all.insert(
                 GatewayMetric(
                     name: "process_cpu_seconds_total", help: "Processor time used, in seconds.",
@@ -55,13 +56,16 @@ final class StatusRoutes: Sendable {
         -> GatewayMetric
     {
         GatewayMetric(
-            name: name, help: help, isCounter: false, samples: [([:], .signed(Int64(clamping: value)))])
+            name: name, help: help, isCounter: false,
+            samples: [([:], .signed(Int64(clamping: value)))])
     }
 
     private var registryMetrics: [GatewayMetric] {
         guard let registry else { return [] }
         let replica = registry.log.snapshot?.replica ?? LogReplica()
-        func counter(_ name: String, _ help: String, _ counter: RegistryMeters.Counter) -> GatewayMetric {
+        func counter(_ name: String, _ help: String, _ counter: RegistryMeters.Counter)
+            -> GatewayMetric
+        {
             GatewayMetric(
                 name: "apus_registry_\(name)_total", help: help, isCounter: true,
                 samples: [([:], .signed(registry.meters[counter]))])
