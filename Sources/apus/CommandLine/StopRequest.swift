@@ -5,31 +5,11 @@ internal import Synchronization
 /// The wish that a command which goes on for long come to its end in order: a signal, or a call.
 /// From any thread.
 final class StopRequest: Sendable {
-    private struct State {
-        var isMade = false
-        var waiting: [@Sendable () -> Void] = []
-    }
-    private let state = Mutex(State())
+    private let made = Mutex(false)
 
-    var isMade: Bool { state.withLock { $0.isMade } }
+    var isMade: Bool { made.withLock { $0 } }
 
-    /// Calls `body` once the request is made, at once if it has been.
-    func whenMade(_ body: @escaping @Sendable () -> Void) {
-        let isMade = state.withLock { state in
-            if !state.isMade { state.waiting.append(body) }
-            return state.isMade
-        }
-        if isMade { body() }
-    }
-
-    func make() {
-        let waiting = state.withLock { state in
-            state.isMade = true
-            defer { state.waiting = [] }
-            return state.waiting
-        }
-        for body in waiting { body() }
-    }
+    func make() { made.withLock { $0 = true } }
 
     /// Made by SIGINT or SIGTERM. Called while the process has one thread. Another signal ends the
     /// process at once, as the first one would without this; but not within half a second, for `timeout` and

@@ -107,11 +107,6 @@ public struct ChildSignals: Sendable {
     }
 }
 
-extension FileError {
-    /// Nothing may be started under this path.
-    public var isForbidden: Bool { code == EACCES }
-}
-
 extension PosixProcess {
     /// A variable of the environment; nil where it is not set.
     public static func variable(_ name: String) -> String? {
