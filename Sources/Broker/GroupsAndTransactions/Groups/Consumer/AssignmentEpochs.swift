@@ -10,7 +10,7 @@ struct AssignmentEpochs<Key: Hashable & Comparable & Sendable>: Equatable, Senda
 
     private struct Grant: Equatable, Sendable {
         let epoch: GroupEpoch
-        var partitions: PartitionSet<Key>
+        var partitions: KeyedPartitions<Key>
     }
 
     private var grants: [Grant] = []
@@ -30,16 +30,16 @@ struct AssignmentEpochs<Key: Hashable & Comparable & Sendable>: Equatable, Senda
             }
         }
         grants = byEpoch.sorted { $0.key < $1.key }.map {
-            Grant(epoch: GroupEpoch($0.key), partitions: PartitionSet<Key>($0.value))
+            Grant(epoch: GroupEpoch($0.key), partitions: KeyedPartitions<Key>($0.value))
         }
     }
 
     /// The partitions that were given in `epoch` or earlier.
-    func assigned(upTo epoch: GroupEpoch) -> PartitionSet<Key> {
+    func assigned(upTo epoch: GroupEpoch) -> KeyedPartitions<Key> {
         grants.prefix { $0.epoch <= epoch }.reduce(.none) { $0.union($1.partitions) }
     }
 
-    mutating func add(_ partitions: PartitionSet<Key>, in epoch: GroupEpoch) {
+    mutating func add(_ partitions: KeyedPartitions<Key>, in epoch: GroupEpoch) {
         if partitions.isEmpty { return }
         let position = grants.firstIndex { $0.epoch >= epoch } ?? grants.count
         if position < grants.count, grants[position].epoch == epoch {
@@ -49,7 +49,7 @@ struct AssignmentEpochs<Key: Hashable & Comparable & Sendable>: Equatable, Senda
         }
     }
 
-    mutating func keep(only partitions: PartitionSet<Key>) {
+    mutating func keep(only partitions: KeyedPartitions<Key>) {
         grants = grants.compactMap { grant in
             let kept = grant.partitions.intersection(partitions)
             return kept.isEmpty ? nil : Grant(epoch: grant.epoch, partitions: kept)
@@ -59,7 +59,7 @@ struct AssignmentEpochs<Key: Hashable & Comparable & Sendable>: Equatable, Senda
     /// The epoch of each of a topic's partitions, as a record stores them.
     ///
     /// - Parameter fallback: for partitions without an epoch, as those of a converted classic group.
-    func stored(for topic: PartitionSet<Key>.Topic, default fallback: GroupEpoch) -> [Int32] {
+    func stored(for topic: KeyedPartitions<Key>.Topic, default fallback: GroupEpoch) -> [Int32] {
         var epochs: [PartitionIndex: GroupEpoch] = [:]
         for grant in grants {
             for index in grant.partitions[topic.id] { epochs[index] = grant.epoch }

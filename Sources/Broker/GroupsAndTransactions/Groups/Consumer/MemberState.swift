@@ -21,7 +21,7 @@ package typealias ConsumerTarget = MemberTarget<TopicID>
 package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Sendable {
     package enum Progress: Equatable, Sendable {
         case stable
-        case revoking(pending: PartitionSet<Key>)
+        case revoking(pending: KeyedPartitions<Key>)
         case waiting
     }
 
@@ -29,7 +29,7 @@ package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Se
     /// The epoch before `epoch`: a member that did not get the last answer still speaks of it.
     var previousEpoch: GroupEpoch
     /// What it may read.
-    var assigned: PartitionSet<Key>
+    var assigned: KeyedPartitions<Key>
     var progress: Progress
     /// When it was given each partition that it holds.
     var assignmentEpochs = AssignmentEpochs<Key>()
@@ -44,7 +44,7 @@ package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Se
     }
 
     /// What it was told to give up and may still have.
-    var pending: PartitionSet<Key> {
+    var pending: KeyedPartitions<Key> {
         if case .revoking(let pending) = progress { pending } else { .none }
     }
 
@@ -53,10 +53,10 @@ package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Se
     }
 
     /// All that nobody else may have.
-    package var held: PartitionSet<Key> { assigned.union(pending) }
+    package var held: KeyedPartitions<Key> { assigned.union(pending) }
 
     /// What it has held without interruption since an epoch.
-    package func held(since epoch: GroupEpoch) -> PartitionSet<Key> {
+    package func held(since epoch: GroupEpoch) -> KeyedPartitions<Key> {
         assignmentEpochs.assigned(upTo: epoch).intersection(held)
     }
 
@@ -70,7 +70,7 @@ package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Se
     ///
     /// - Parameter kind: of the group, for the message.
     func check(
-        _ theirs: GroupEpoch, owning owned: @autoclosure () -> PartitionSet<Key>?, kind: String
+        _ theirs: GroupEpoch, owning owned: @autoclosure () -> KeyedPartitions<Key>?, kind: String
     ) throws(Refusal) {
         if theirs == epoch || theirs == .joining { return }
         if theirs < epoch, theirs == previousEpoch, owned()?.isSubset(of: assigned) == true {
@@ -89,7 +89,7 @@ package struct MemberState<Key: Hashable & Comparable & Sendable>: Equatable, Se
 /// What a member is to become, as of one target assignment.
 package struct MemberTarget<Key: Hashable & Comparable & Sendable> {
     package let epoch: GroupEpoch
-    package let partitions: PartitionSet<Key>
+    package let partitions: KeyedPartitions<Key>
 }
 
 extension MemberState {
@@ -99,10 +99,10 @@ extension MemberState {
     ///   - owned: what the member says that it has; nil when it says nothing of it.
     ///   - isFree: whether nobody but the member itself holds a partition.
     func reconciled(
-        to target: MemberTarget<Key>, owned: PartitionSet<Key>?,
+        to target: MemberTarget<Key>, owned: KeyedPartitions<Key>?,
         isFree: (Key, PartitionIndex) -> Bool
     ) -> MemberState {
-        func mayHave(_ partitions: PartitionSet<Key>) -> Bool {
+        func mayHave(_ partitions: KeyedPartitions<Key>) -> Bool {
             owned.map { !$0.isDisjoint(with: partitions) } ?? !partitions.isEmpty
         }
         var next = self

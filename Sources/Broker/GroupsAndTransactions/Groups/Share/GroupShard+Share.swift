@@ -61,8 +61,8 @@ extension GroupShard {
         }
     }
 
-    func shareContext(of group: String, _ step: borrowing GroupStep) -> ShareContext {
-        ShareContext(
+    func shareContext(of group: String, _ step: borrowing GroupStep) -> ShareGroupContext {
+        ShareGroupContext(
             cluster: cluster, settings: step.shareSettings(of: group), now: step.now.monotonic,
             isMemoryUsedUp: step.isMemoryUsedUp)
     }

@@ -5,7 +5,7 @@ internal import ApusWireProtocol
 extension ShareGroup {
     /// Adds, keeps or removes a member.
     func heartbeat(
-        _ request: ShareGroupHeartbeatRequest, _ call: ShardCall, _ context: ShareContext,
+        _ request: ShareGroupHeartbeatRequest, _ call: ShardCall, _ context: ShareGroupContext,
         _ draft: inout ShareDraft
     ) throws(Refusal) -> ShareGroupChange {
         let member = request.memberId
@@ -63,7 +63,7 @@ extension ShareGroup {
     /// Epoch 0 is always accepted: a fenced member joins again under its id (KAFKA-19233).
     private func admit(
         _ known: ConsumerMember?, as profile: ConsumerProfile, in epoch: GroupEpoch,
-        _ context: ShareContext
+        _ context: ShareGroupContext
     ) throws(Refusal) {
         try checkNoAdministration()
         if let state = known?.state {
@@ -101,7 +101,7 @@ extension ShareGroup {
     ///
     /// - Returns: the initialization of the missing partitions, if it can start now.
     private func updatePartitions(
-        raisingEpoch isChanged: Bool, _ awaited: Set<ExactString>, _ context: ShareContext,
+        raisingEpoch isChanged: Bool, _ awaited: Set<ExactString>, _ context: ShareGroupContext,
         _ draft: inout ShareDraft
     ) -> ShareOperation? {
         let subscribed = draft.image.subscribedPartitions(in: context.cluster)
@@ -130,14 +130,14 @@ extension ShareGroup {
     }
 
     /// Milliseconds until the next target may be computed. Members that join meanwhile share it.
-    private func assignmentDelay(_ context: ShareContext) -> Int64 {
+    private func assignmentDelay(_ context: ShareGroupContext) -> Int64 {
         guard let assignedAt else { return 0 }
         return Int64(context.settings.assignmentInterval)
             - context.now.milliseconds(since: assignedAt)
     }
 
     /// Computes the target for the group's epoch, and writes what differs from the last one.
-    private func assign(_ context: ShareContext, _ draft: inout ShareDraft) {
+    private func assign(_ context: ShareGroupContext, _ draft: inout ShareDraft) {
         let targets = draft.image.targets
         let members = draft.image.members.values.map { member in
             AssignmentProblem.Member(
@@ -167,7 +167,7 @@ extension ShareGroup {
 
     /// The member's next heartbeat comes sooner than usual while its assignment is about to change.
     private func nextHeartbeat(
-        isNew: Bool, _ operation: ShareOperation?, _ image: ShareGroupImage, _ context: ShareContext
+        isNew: Bool, _ operation: ShareOperation?, _ image: ShareGroupImage, _ context: ShareGroupContext
     ) -> Int32 {
         let (soon, later): (Int64, Int64) = (100, 1_000)
         var delay = Int64(context.settings.heartbeatInterval)

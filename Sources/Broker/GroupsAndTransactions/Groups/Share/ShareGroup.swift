@@ -44,7 +44,7 @@ package struct ShareGroup: Sendable {
 }
 
 /// What a decision about a share group depends on.
-struct ShareContext {
+struct ShareGroupContext {
     let cluster: MetadataImage
     let settings: ShareGroupSettings
     let now: MonotonicTime

@@ -2,7 +2,7 @@ package import ApusPrimitives
 internal import ApusWireProtocol
 
 /// Tasks of a streams group, each in a role. A task is a subtopology and a partition number.
-package typealias Tasks = PartitionSet<TaskKind>
+package typealias Tasks = KeyedPartitions<TaskKind>
 
 /// What tasks have in common apart from their partition number.
 package struct TaskKind: Hashable, Comparable, Sendable {

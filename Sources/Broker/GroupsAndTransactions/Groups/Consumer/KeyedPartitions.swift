@@ -1,13 +1,13 @@
 package import ApusPrimitives
 
-package typealias AssignedPartitions = PartitionSet<TopicID>
+package typealias AssignedPartitions = KeyedPartitions<TopicID>
 
 /// A set of partitions by topic id: what a member has, should have or must give up. In a streams group
 /// the partitions are tasks, and a `TaskKind` takes the place of the topic id.
 ///
 /// Invariant: topics ascend strictly by id, none is without partitions, and the partitions of each
 /// ascend strictly. So equal sets are equal values, and every operation is one pass.
-package struct PartitionSet<Key: Hashable & Comparable & Sendable>: Hashable, Sendable {
+package struct KeyedPartitions<Key: Hashable & Comparable & Sendable>: Hashable, Sendable {
     package struct Topic: Hashable, Sendable {
         package let id: Key
         package let partitions: [PartitionIndex]
@@ -17,7 +17,7 @@ package struct PartitionSet<Key: Hashable & Comparable & Sendable>: Hashable, Se
 
     private init(topics: [Topic]) { self.topics = topics }
 
-    package static var none: PartitionSet { PartitionSet(topics: []) }
+    package static var none: KeyedPartitions { KeyedPartitions(topics: []) }
 
     /// Takes partitions in any order, the same one and the same topic more than once too.
     package init(_ partitions: some Sequence<(Key, [PartitionIndex])>) {
@@ -58,8 +58,8 @@ package struct PartitionSet<Key: Hashable & Comparable & Sendable>: Hashable, Se
         topics.lazy.flatMap { topic in topic.partitions.lazy.map { (topic.id, $0) } }
     }
 
-    package func filter(_ isIncluded: (Key, PartitionIndex) -> Bool) -> PartitionSet {
-        PartitionSet(
+    package func filter(_ isIncluded: (Key, PartitionIndex) -> Bool) -> KeyedPartitions {
+        KeyedPartitions(
             topics: topics.compactMap { topic in
                 let kept = topic.partitions.filter { isIncluded(topic.id, $0) }
                 return kept.isEmpty ? nil : Topic(id: topic.id, partitions: kept)
@@ -69,25 +69,25 @@ package struct PartitionSet<Key: Hashable & Comparable & Sendable>: Hashable, Se
 
 // MARK: Sets
 
-extension PartitionSet {
-    package func union(_ other: PartitionSet) -> PartitionSet {
+extension KeyedPartitions {
+    package func union(_ other: KeyedPartitions) -> KeyedPartitions {
         if isEmpty { return other }
         return other.isEmpty ? self : merged(with: other, .union)
     }
 
-    package func intersection(_ other: PartitionSet) -> PartitionSet {
+    package func intersection(_ other: KeyedPartitions) -> KeyedPartitions {
         merged(with: other, .intersection)
     }
 
-    package func subtracting(_ other: PartitionSet) -> PartitionSet {
+    package func subtracting(_ other: KeyedPartitions) -> KeyedPartitions {
         other.isEmpty ? self : merged(with: other, .difference)
     }
 
-    package func isSubset(of other: PartitionSet) -> Bool {
+    package func isSubset(of other: KeyedPartitions) -> Bool {
         subtracting(other).isEmpty
     }
 
-    package func isDisjoint(with other: PartitionSet) -> Bool {
+    package func isDisjoint(with other: KeyedPartitions) -> Bool {
         intersection(other).isEmpty
     }
 
@@ -100,8 +100,8 @@ extension PartitionSet {
     }
 
     private func merged(
-        with other: PartitionSet, _ operation: Operation
-    ) -> PartitionSet {
+        with other: KeyedPartitions, _ operation: Operation
+    ) -> KeyedPartitions {
         var result: [Topic] = []
         Self.walk(topics, other.topics, by: \.id) { left, right in
             let partitions = Self.merged(
@@ -110,7 +110,7 @@ extension PartitionSet {
                 result.append(Topic(id: id, partitions: partitions))
             }
         }
-        return PartitionSet(topics: result)
+        return KeyedPartitions(topics: result)
     }
 
     private static func merged(
