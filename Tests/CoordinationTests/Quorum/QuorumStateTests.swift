@@ -40,6 +40,13 @@ struct ElectionStateTests {
         #expect(state.vote == QuorumReplica(id: BrokerID(2)))
     }
 
+    @Test("gives what it still holds if the file is cut short")
+    func cutShort() throws {
+        let state = ElectionState(epoch: LeaderEpoch(4), leader: BrokerID(2))
+        #expect(try ElectionState(text: String(state.text.dropLast())) == state)
+        #expect(ElectionState.clusterID(in: #"{"clusterId":"abc","repl"#) == "abc")
+    }
+
     @Test(
         "is not guessed at where the file is damaged",
         arguments: [

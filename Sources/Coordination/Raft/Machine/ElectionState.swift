@@ -90,6 +90,8 @@ extension ElectionState {
         return QuorumReplica(id: BrokerID(id), directoryID: directoryID)
     }
 
+    /// A JSON reader would refuse a file that is cut short or has damaged punctuation. Its words may still
+    /// hold the vote, and the ids from which a damaged `meta.properties` is recreated.
     private static func words(of text: String) -> [Substring] {
         text.split { #"{}[]:," "#.contains($0) || $0.isNewline || $0 == "\t" }
     }
