@@ -1,7 +1,7 @@
 extension ByteWriter {
     /// The text's UTF-8, without a length.
     fileprivate mutating func write(utf8 text: String) {
-        package var text = text
+        var text = text
         text.withUTF8 { unsafe write(raw: UnsafeRawBufferPointer($0)) }
     }
 }
@@ -18,7 +18,7 @@ package enum MetricValue: Sendable, Equatable {
     package static func count(_ number: Int64) -> MetricValue { .integer(UInt64(max(number, 0))) }
     package static func count(_ number: Int) -> MetricValue { .integer(UInt64(max(number, 0))) }
 
-    var text: String {
+    package var text: String {
         switch self {
         case .integer(let number): return String(number)
         case .signed(let number): return String(number)

@@ -167,7 +167,8 @@ extension ShareGroup {
 
     /// The member's next heartbeat comes sooner than usual while its assignment is about to change.
     private func nextHeartbeat(
-        isNew: Bool, _ operation: ShareOperation?, _ image: ShareGroupImage, _ context: ShareGroupContext
+        isNew: Bool, _ operation: ShareOperation?, _ image: ShareGroupImage,
+        _ context: ShareGroupContext
     ) -> Int32 {
         let (soon, later): (Int64, Int64) = (100, 1_000)
         var delay = Int64(context.settings.heartbeatInterval)
