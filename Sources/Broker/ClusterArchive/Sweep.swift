@@ -17,6 +17,8 @@ internal import ApusWireProtocol
 /// - The folder is active, and has not been restored or resumed since the sweep began.
 /// - A dropped archive belongs to no topic.
 /// - A partition's head follows the base's, and does not need the object.
+///
+/// Before it deletes in a partition, it checks that it has read both manifests and found no placeholder.
 final class Sweep {
     private enum Step {
         case dropped(UUID128)
@@ -155,6 +157,13 @@ final class Sweep {
         precondition(
             base.isEmpty || needed.contains(archive.manifestName),
             "the base's manifest would be deleted")
+        // A head with the base's manifest has not been read by itself.
+        let current = PartitionArchive(catalogs.keys, partition: index, head: head)
+        precondition(
+            head.isEmpty || head.manifest == base.manifest || needed.contains(current.manifestName),
+            "the current manifest has not been read")
+        precondition(
+            !needed.contains(where: \.isPlaceholder), "an archive with a lost piece is swept")
         let isGarbage: @Sendable (String) -> Bool = { [currentImage] key in
             guard let name = archive.keys.object(ofKey: key)?.name, name.version <= base.version,
                 !needed.contains(name)

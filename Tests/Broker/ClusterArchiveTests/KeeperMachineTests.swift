@@ -1,9 +1,10 @@
 import ApusArchive
-import ApusClusterArchive
 import ApusMetadata
 import ApusPrimitives
 import ApusWireProtocol
 import Testing
+
+@testable import ApusClusterArchive
 
 @Suite("The keeper's decisions")
 struct KeeperMachineTests {
@@ -25,6 +26,10 @@ struct KeeperMachineTests {
         }
 
         var problem: String? { machine.problem }
+
+        func invariant(brokenBy effect: KeeperEffect) -> String? {
+            machine.invariant(brokenBy: effect)?.description
+        }
 
         mutating func callAsFunction(_ event: KeeperEvent) -> String {
             machine.step(event, folder, at: now).map(Self.text).joined(separator: ", ")
@@ -53,6 +58,23 @@ struct KeeperMachineTests {
             default: "\(effect)"
             }
         }
+    }
+
+    @Test("the invariant that an effect would break is named")
+    func invariants() throws {
+        let (active, halted) = (Keeper(), Keeper(.halted))
+        let name = CatalogName(number: 5, token: Self.own)
+        let repeated = try #require(active.folder).request(.commitCatalog, catalog: name)
+        #expect(active.invariant(brokenBy: .upload(name)) == nil)
+        #expect(active.invariant(brokenBy: .writeIdentity) == "the identity would be overwritten")
+        #expect(
+            active.invariant(brokenBy: .alter(repeated)) == "the catalog's number does not rise")
+        #expect(
+            halted.invariant(brokenBy: .upload(name))
+                == "a catalog is written to a folder that is not active")
+        #expect(
+            halted.invariant(brokenBy: .sweep(base: name, older: []))
+                == "a folder that is not active is swept")
     }
 
     @Test("a listing decides between a halt, a sweep and neither")

@@ -60,10 +60,15 @@ package enum KeeperEffect: Sendable {
 /// beside later rounds. Everything is cancelled when the broker stops being the keeper, or when the folder
 /// changes its name or state.
 ///
-/// Invariants:
+/// The order of the phases ensures that:
 /// - Nothing is written to an active folder before its identity has been found there in the same round.
 /// - A catalog is uploaded only after its name is committed, and only once.
 /// - A listing with a foreign catalog at or above the committed number starts neither a sweep nor an upload.
+///
+/// Invariants, which `step` checks for each effect:
+/// - The identity is written only to a folder that is being founded, and catalogs only to an active one.
+/// - The number of the committed catalog only rises.
+/// - Only an active folder is swept. `Sweep` checks the base and the catalogs that it deletes.
 package struct KeeperMachine: Sendable {
     package struct Timing: Sendable {
         let catalog: Int64
@@ -114,6 +119,31 @@ package struct KeeperMachine: Sendable {
     package mutating func step(
         _ event: KeeperEvent, _ current: ArchiveFolder?, at now: MonotonicTime
     ) -> [KeeperEffect] {
+        let effects = decide(event, current, at: now)
+        for effect in effects {
+            if let broken = invariant(brokenBy: effect) { preconditionFailure("\(broken)") }
+        }
+        return effects
+    }
+
+    /// nil if the effect keeps the invariants.
+    func invariant(brokenBy effect: KeeperEffect) -> StaticString? {
+        let isActive = folder?.state == .active
+        switch effect {
+        case .writeIdentity where folder?.state != .founding:
+            return "the identity would be overwritten"
+        case .upload where !isActive: return "a catalog is written to a folder that is not active"
+        case .sweep where !isActive: return "a folder that is not active is swept"
+        case .alter(let request) where request.change == FolderChange.commitCatalog.rawValue:
+            return request.catalogNumber > request.knownCatalog
+                ? nil : "the catalog's number does not rise"
+        default: return nil
+        }
+    }
+
+    private mutating func decide(
+        _ event: KeeperEvent, _ current: ArchiveFolder?, at now: MonotonicTime
+    ) -> [KeeperEffect] {
         let last = exchange(&folder, with: current)
         guard last?.state == current?.state, last?.name == current?.name,
             last?.identity == current?.identity
@@ -121,7 +151,7 @@ package struct KeeperMachine: Sendable {
             (phase, nextSweep) = (.resting(until: now), now)
             (roundProblem, sweepProblem) = (nil, nil)
             catalogTime = current?.state == .founding || current?.state == .active ? now : nil
-            return [.cancel] + step(.tick, current, at: now)
+            return [.cancel] + decide(.tick, current, at: now)
         }
         guard let folder, folder.state == .founding || folder.state == .active else { return [] }
         switch (event, phase) {

@@ -135,7 +135,10 @@ package struct OffsetCoverage: Sendable {
 
     /// The offsets for a catalog. A group that has been set back stays so.
     package var groups: [Catalog.Group] {
-        waiting.reduce(latest.rewound(to: covered)) { $0.rewound(to: $1.groups) }
+        let groups = waiting.reduce(latest.rewound(to: covered)) { $0.rewound(to: $1.groups) }
+        precondition(
+            groups.rewound(to: covered) == groups, "a group is ahead of its archived output")
+        return groups
     }
 }
 

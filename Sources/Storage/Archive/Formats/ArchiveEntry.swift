@@ -101,10 +101,12 @@ extension [ArchiveEntry] {
         self = try reader.readList { (reader) throws(DecodeError) in try ArchiveEntry(from: &reader)
         }
         try reader.check(!isEmpty, "there are no entries")
-        try reader.check(
-            zip(self, dropFirst()).allSatisfy { $0.end <= $1.start }, "entries overlap")
+        try reader.check(isAscending, "entries overlap")
         try reader.check(size < .max, "the sizes are too large")
     }
+
+    /// Whether no entry begins before the last one ends. Lost records may leave a gap between two.
+    var isAscending: Bool { zip(self, dropFirst()).allSatisfy { $0.end <= $1.start } }
 
     /// Bytes of batches. The sum saturates.
     var size: Int64 { reduce(0) { $0.saturatingSum($1.size) } }

@@ -4,7 +4,16 @@ internal import ApusRecordFormat
 
 /// The next version of an archive, while its pieces are being uploaded.
 ///
-/// Invariant: every new entry's object is in the store, unless it ends at or below the head's start.
+/// Every new entry's object is in the store, unless it ends at or below the head's start.
+///
+/// Invariants, which `add` and `finished` check in release builds too:
+/// - The entries ascend, and the last one is a piece. The leader epochs ascend strictly in both columns.
+/// - Each new piece raises the end. It follows the last piece, or replaces it from the same offset on.
+/// - A version is finished only under the head that the draft extends.
+/// - Moving entries to pages keeps the first offset, the last piece and every byte.
+///
+/// A manifest from the store and batches from the log are validated before they get here, and throw. So a
+/// failure is a bug, and the process stops before it stores a manifest that lacks records.
 struct ArchiveDraft: Sendable {
     /// The head that it extends.
     private(set) var base: ArchiveHead
@@ -54,6 +63,16 @@ struct ArchiveDraft: Sendable {
         return entries.isEmpty ? end == head.start : end > head.start
     }
 
+    /// nil if the invariants of the entries and the leader epochs hold.
+    var brokenInvariant: StaticString? {
+        guard entries.isAscending else { return "the entries overlap" }
+        guard entries.last?.isPiece != false else { return "the last entry is a page" }
+        let isAscending = zip(epochs, epochs.dropFirst()).allSatisfy {
+            $0.epoch < $1.epoch && $0.start < $1.start
+        }
+        return isAscending ? nil : "the leader epochs do not ascend"
+    }
+
     /// Adds a piece, in place of the last one if it begins before that ends.
     ///
     /// - Parameters:
@@ -63,7 +82,14 @@ struct ArchiveDraft: Sendable {
         _ piece: ArchiveEntry, aborted: [AbortedTransaction], producers: Bytes,
         logEpochs: [LeaderEpochs.Entry]
     ) {
-        if let last = entries.last, piece.start < last.end { newBytes -= entries.removeLast().size }
+        if let last = entries.last {
+            precondition(piece.end > last.end, "a piece does not raise the archive's end")
+            if piece.start < last.end {
+                precondition(
+                    piece.start == last.start, "a piece replaces only a part of the last one")
+                newBytes -= entries.removeLast().size
+            }
+        }
         entries.append(piece)
         newPieces += 1
         newBytes += piece.size
@@ -72,6 +98,10 @@ struct ArchiveDraft: Sendable {
         where entry.start < piece.end && entry.epoch > epochs.last?.epoch ?? .none {
             while let last = epochs.last, last.start >= entry.start { epochs.removeLast() }
             epochs.append(entry)
+        }
+        if let broken = brokenInvariant {
+            preconditionFailure(
+                "archive \(base.archive) (version \(version), end \(end)): \(broken)")
         }
     }
 
@@ -83,8 +113,11 @@ struct ArchiveDraft: Sendable {
         in archive: PartitionArchive, pageEntries: Int, _ random: any RandomSource
     ) -> Publication {
         let head = archive.head
+        precondition(extends(head), "the draft belongs to another head")
+        precondition(entries.isAscending, "the entries of a manifest overlap")
         var result = Publication(draft: self)
-        var kept = entries.filter { $0.end > head.start }
+        let live = entries.filter { $0.end > head.start }
+        var kept = live
         var first = 0
         // The last piece stays, because it may be replaced and has the producers.
         while first + pageEntries < kept.count {
@@ -101,6 +134,10 @@ struct ArchiveDraft: Sendable {
             kept.replaceSubrange(first..<first + pageEntries, with: [page])
             first = 0
         }
+        precondition(
+            kept.first?.start == live.first?.start && kept.last == live.last
+                && kept.size == live.size,
+            "the pages lack an entry")
         let manifest = Manifest(
             start: head.start, epochs: epochs.starting(at: head.start), entries: kept)
         let name = ObjectName(version: version, token: .random(random), kind: .manifest)

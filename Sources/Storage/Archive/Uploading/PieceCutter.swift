@@ -8,6 +8,8 @@ internal import ApusRecordFormat
 /// A piece depends only on the log up to its end, so an open transaction does not delay it. Each batch's
 /// checksum is verified. No checksum covers base offsets and leader epochs, so wherever those are not as
 /// expected the log checks the place.
+///
+/// Invariant: a piece has no record beyond the committed offsets that it was cut from.
 struct PieceCutter {
     struct Cut: Sendable {
         let key: String
@@ -68,6 +70,7 @@ struct PieceCutter {
         guard piece.end > next else { return nil }
 
         let end = piece.end
+        precondition(end <= offsets.upperBound, "a piece has records that are not committed")
         let (snapshot, bytesLeft) = try usingLog { () throws(LogError) in
             (
                 try log.snapshot(of: producers),

@@ -21,8 +21,13 @@ package enum UploadReport: Sendable {
 /// A failure leads back to idle, and keeps the pieces that are stored. Measuring runs beside all of this, so
 /// that the backlog is known while the store hangs.
 ///
-/// Invariant: at most one effect other than `measure` and `report` is under way, and each is answered by one
-/// event.
+/// At most one effect other than `measure` and `report` is under way, and each is answered by one event. A
+/// program may supply the store whose completions become those events, so this is not checked.
+///
+/// Invariants, which `step` checks:
+/// - Within one archive, the head's version and start never fall.
+/// - A cut begins at or after the draft's end, and ends at or before the committed bound.
+/// - Only a draft with new pieces is published, and only under the head that it extends.
 struct UploadMachine: Sendable {
     /// What a log has between two offsets.
     struct Measure: Sendable {
@@ -103,6 +108,34 @@ struct UploadMachine: Sendable {
     var waitingBytes: Int64 { arrivals.oldest == nil ? 0 : measure?.bytes ?? 0 }
 
     mutating func step(_ event: Event, now: MonotonicTime, into effects: inout [Effect]) {
+        let (last, count) = (head, effects.count)
+        decide(event, now: now, &effects)
+        if let last, let head, last.archive == head.archive {
+            precondition(
+                head.version >= last.version && head.start >= last.start, "the head went back")
+        }
+        for effect in effects[count...] {
+            if let broken = invariant(brokenBy: effect) { preconditionFailure("\(broken)") }
+        }
+    }
+
+    /// nil if the effect keeps the invariants.
+    func invariant(brokenBy effect: Effect) -> StaticString? {
+        switch effect {
+        case .cut(let offsets, let draft):
+            if offsets.lowerBound < draft.end { return "a cut begins before the draft's end" }
+            if offsets.upperBound > bound { return "a cut has records that are not committed" }
+        case .publish(let draft, let under):
+            if under != head || !draft.extends(under) {
+                return "a draft is published under another head"
+            }
+            if draft.newPieces == 0 { return "a draft is published without a new piece" }
+        default: break
+        }
+        return nil
+    }
+
+    private mutating func decide(_ event: Event, now: MonotonicTime, _ effects: inout [Effect]) {
         if isStopped { return }
         switch event {
         case .polled(let head, let bound, let interval):

@@ -67,8 +67,7 @@ struct RepairWriter: Sendable {
             entries[place].ageTime = entries[place + 1].ageTime
             if entries[place].isPlaceholder { entries[place].maxTimestamp = entries[place].ageTime }
         }
-        guard entries.last?.end == head.end,
-            zip(entries, entries.dropFirst()).allSatisfy({ $0.end <= $1.start })
+        guard entries.last?.end == head.end, entries.isAscending
         else { return then(.failure(.diverged("its batches do not end where the pieces do"))) }
         let publication = ArchiveDraft(replacing: head, entries: entries, epochs: epochs)
             .finished(in: archive, pageEntries: sizes.pageEntries, world.random)

@@ -88,6 +88,9 @@ extension Log {
                 guard contents.mayEvict(under: head),
                     let count = contents.segmentIndex(for: min(target, durable))
                 else { return (0, 0) }
+                precondition(
+                    contents.segments[count].baseOffset <= head.nextOffset,
+                    "an eviction would delete records that the archive lacks")
                 contents.startOffset = max(
                     contents.startOffset, contents.segments[count].baseOffset)
                 return (count, contents.segments[..<count].reduce(0) { $0 + $1.size })
