@@ -1,4 +1,4 @@
-internal import ApusServer
+internal import ApusDaemon
 internal import Glibc
 
 exit(NodeProcess.run(.brokerd, arguments: CommandLine.arguments))

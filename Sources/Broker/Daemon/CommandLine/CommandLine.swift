@@ -1,3 +1,4 @@
+internal import ApusArguments
 package import ApusPrimitives
 internal import ApusSecurity
 package import ApusSettings
@@ -60,29 +61,22 @@ package struct DaemonCommandLine: Sendable {
         var formatting = FormatOptions()
         var features = FeatureOptions()
         var recovering = RecoveryOptions()
-        var rest = arguments[...]
-        while let argument = rest.popFirst() {
+        var reader = ArgumentReader(arguments, syntax: .wholeWords(attaching: ["--override"]))
+        while let argument = reader.next() {
             switch argument {
-            case "--help", "-h": return .print(help)
-            case "--version": return .print("\(daemon) \(Release.version)")
-            case "--print-config-docs" where daemon == .brokerd:
+            case .option("--help"), .option("-h"): return .print(help)
+            case .option("--version"): return .print("\(daemon) \(Release.version)")
+            case .option("--print-config-docs") where daemon == .brokerd:
                 return .print(ConfigurationDocumentation.markdown)
-            case "--override":
-                guard let text = rest.popFirst() else {
-                    problems.append("--override needs key=value after it")
-                    break
-                }
-                take(override: text, into: &overrides, &problems)
-            case _ where formatting.take(argument, &rest, &problems): break
-            case _ where features.take(argument, &rest, &problems): break
-            case _ where recovering.take(argument): break
-            case _ where argument.hasPrefix("--override="):
-                take(override: String(argument.dropFirst(11)), into: &overrides, &problems)
-            case _ where argument.hasPrefix("-") && argument.count > 1:
-                problems.append("no option is called \(argument)\(nearestOption(to: argument))")
-            case _ where path != nil:
-                problems.append("\(argument): one properties file is enough")
-            default: path = argument
+            case .option("--override"): take(override: reader.value(), into: &overrides, &problems)
+            case .option(let name):
+                let isKnown =
+                    formatting.take(name, &reader, &problems)
+                    || features.take(name, &reader, &problems) || recovering.take(name)
+                if !isKnown { problems.append("no option is called \(name)\(nearestOption(to: name))") }
+            case .operand(let other) where path != nil:
+                problems.append("\(other): one properties file is enough")
+            case .operand(let file): path = file
             }
         }
         if formatting.clusterID == nil, features.levels != nil {
@@ -185,8 +179,9 @@ package struct DaemonCommandLine: Sendable {
     }
 
     private func take(
-        override text: String, into overrides: inout [Property], _ problems: inout [String]
+        override text: String?, into overrides: inout [Property], _ problems: inout [String]
     ) {
+        guard let text else { return problems.append("--override needs key=value after it") }
         guard let equals = text.firstIndex(of: "="), equals > text.startIndex else {
             problems.append("--override \(text): the form is key=value")
             return
@@ -199,8 +194,7 @@ package struct DaemonCommandLine: Sendable {
     }
 
     private func nearestOption(to argument: String) -> String {
-        ConfigurationRules.didYouMean(
-            argument,
+        argument.suggestion(
             among: ["--override", "--help", "--version"] + FormatOptions.names
                 + FeatureOptions.names + RecoveryOptions.names)
     }

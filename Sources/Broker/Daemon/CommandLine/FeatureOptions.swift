@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusCoordination
 internal import ApusWireProtocol
 
@@ -33,10 +34,10 @@ struct FeatureOptions {
 
     /// Takes an option with what belongs to it. Returns false where it is none of these.
     mutating func take(
-        _ argument: String, _ rest: inout ArraySlice<String>, _ problems: inout [String]
+        _ argument: String, _ reader: inout ArgumentReader, _ problems: inout [String]
     ) -> Bool {
         guard Self.names.contains(argument) else { return false }
-        let value = rest.popFirst() ?? ""
+        let value = reader.value() ?? ""
         let problem = argument == Self.release ? take(release: value) : take(pair: value)
         if let problem { problems.append("\(argument) \(problem)") }
         return true

@@ -1,6 +1,8 @@
+internal import ApusArguments
 internal import ApusCoordination
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusServer
 internal import ApusSettings
 
 /// What the command line says of `--format`: the cluster's id, and who votes first in its metadata quorum,
@@ -27,11 +29,11 @@ struct FormatOptions {
 
     /// Takes an option with what belongs to it. Returns false where it is none of these.
     mutating func take(
-        _ argument: String, _ rest: inout ArraySlice<String>, _ problems: inout [String]
+        _ argument: String, _ reader: inout ArgumentReader, _ problems: inout [String]
     ) -> Bool {
         switch argument {
         case "--format":
-            clusterID = rest.popFirst()
+            clusterID = reader.value()
             // The next option, or the settings file, means that the id was left out.
             let id = clusterID ?? ""
             let isOther = id.hasPrefix("-") && UUID128(id) == nil || id.hasSuffix(".properties")
@@ -41,7 +43,7 @@ struct FormatOptions {
                         + " \(UUID128.random(PosixRandom()))")
             }
         case Self.standalone, Self.none: choices.append((argument, ""))
-        case Self.listed: choices.append((argument, rest.popFirst() ?? ""))
+        case Self.listed: choices.append((argument, reader.value() ?? ""))
         default: return false
         }
         return true

@@ -1,5 +1,6 @@
 internal import ApusCoordination
 internal import ApusPrimitives
+internal import ApusServer
 internal import ApusSettings
 
 extension BitnamiImage {

@@ -2,6 +2,7 @@ internal import ApusCoordination
 internal import ApusMetadata
 package import ApusPrimitives
 package import ApusRecordFormat
+internal import ApusServer
 package import ApusSettings
 
 /// Makes the log directories of a node ready for a cluster of several nodes (`--format`): all of them

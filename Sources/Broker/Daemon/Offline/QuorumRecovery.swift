@@ -4,6 +4,7 @@ internal import ApusMetadata
 package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
+internal import ApusServer
 internal import ApusSettings
 internal import LogCore
 

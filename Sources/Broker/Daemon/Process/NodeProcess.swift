@@ -1,5 +1,6 @@
 internal import ApusPrimitives
 internal import ApusRequests
+internal import ApusServer
 internal import ApusSettings
 internal import Synchronization
 

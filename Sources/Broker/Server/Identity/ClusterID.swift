@@ -1,9 +1,9 @@
 /// The id of a cluster. It is usually a UUID, but Kafka takes any text.
-enum ClusterID {
+package enum ClusterID {
     /// The longest id in bytes. Escaped, it still fits into `meta.properties`.
-    static let sizeLimit = 8192
+    package static let sizeLimit = 8192
 
-    static func isValid(_ id: String) -> Bool { (1...sizeLimit).contains(id.utf8.count) }
+    package static func isValid(_ id: String) -> Bool { (1...sizeLimit).contains(id.utf8.count) }
 
     /// The id as the value of a properties file, in ASCII so that Kafka reads the same text.
     static func escaped(_ id: String) -> String {

@@ -1,9 +1,9 @@
 internal import ApusCoordination
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusSettings
 
 /// Why a log directory cannot be used by this node.
-enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
+package enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
     case file(FileError)
     case unknownVersion(path: String, version: String)
     case otherNode(path: String, found: BrokerID, expected: BrokerID)
@@ -15,7 +15,7 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
     /// Two directories have one id.
     case sameDirectory(path: String, other: String, id: UUID128)
 
-    var description: String {
+    package var description: String {
         switch self {
         case .file(let error): "\(error)"
         case .unknownVersion(let path, "detached"):
@@ -50,14 +50,20 @@ enum MetaPropertiesError: Error, Sendable, CustomStringConvertible {
 }
 
 /// `meta.properties`, version 1: whose a log directory is (KIP-631, KIP-858).
-struct MetaProperties: Sendable, Equatable {
-    static let fileName = metaPropertiesFileName
+package struct MetaProperties: Sendable, Equatable {
+    package static let fileName = metaPropertiesFileName
     private static let sizeLimit = 64 << 10
 
     /// Empty in a directory that belongs to no cluster yet.
-    var clusterID: String
-    var nodeID: BrokerID
-    var directoryID: UUID128
+    package var clusterID: String
+    package var nodeID: BrokerID
+    package var directoryID: UUID128
+
+    package init(clusterID: String, nodeID: BrokerID, directoryID: UUID128) {
+        self.clusterID = clusterID
+        self.nodeID = nodeID
+        self.directoryID = directoryID
+    }
 
     var text: String {
         """
@@ -70,7 +76,7 @@ struct MetaProperties: Sendable, Equatable {
     }
 
     /// What stands in a directory.
-    enum Found {
+    package enum Found {
         case nothing
         case damaged(reason: String)
         /// An id, which the directory keeps when its node has found a cluster.
@@ -80,7 +86,7 @@ struct MetaProperties: Sendable, Equatable {
         case unreadable(FileError)
     }
 
-    static func read(
+    package static func read(
         in directory: String, files: any FileSystem
     ) throws(MetaPropertiesError) -> Found {
         let path = "\(directory)/\(fileName)"
@@ -129,7 +135,7 @@ struct MetaProperties: Sendable, Equatable {
     }
 
     /// On disk when this returns.
-    func write(to directory: String, _ files: any FileSystem) throws(FileError) {
+    package func write(to directory: String, _ files: any FileSystem) throws(FileError) {
         try files.replaceDurably(
             "\(directory)/\(Self.fileName)", with: Bytes(text), directory: directory)
     }
@@ -140,7 +146,7 @@ struct MetaProperties: Sendable, Equatable {
 extension MetaProperties {
     /// Refuses directories of another node, of more than one cluster, and two of one id. Changes
     /// nothing, so it may be asked before they are locked.
-    static func check(
+    package static func check(
         _ directories: [String], node: BrokerID, world: World
     ) throws(MetaPropertiesError) {
         _ = try readAll(directories, node: node, world: world)

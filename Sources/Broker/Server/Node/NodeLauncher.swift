@@ -5,11 +5,11 @@ package import ApusSettings
 
 /// Starts a node on this machine's sockets, for a daemon or inside a program.
 ///
-/// It changes nothing that belongs to the whole process. Signals, limits and the allocator are left to `NodeProcess`.
+/// It changes nothing that belongs to the whole process. Signals, limits and the allocator are left to the daemons.
 package struct NodeLauncher {
     private let configuration: BrokerConfiguration
     /// The memory that a broker may use for its clients; nil for a controller without a broker.
-    let memoryBytes: Int?
+    package let memoryBytes: Int?
 
     package init(_ configuration: BrokerConfiguration) {
         self.configuration = configuration

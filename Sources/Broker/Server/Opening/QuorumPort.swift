@@ -6,10 +6,10 @@ internal import ApusSettings
 ///
 /// It is the first that is free of: the port that follows from the settings, the one of the last start, and any. It
 /// stays bound, and refuses connections, until `release`.
-final class QuorumPort: Sendable {
+package final class QuorumPort: Sendable {
     /// In the metadata log's directory. With it, a cluster on arbitrary ports restarts without ZooKeeper.
     /// It also shows that a directory's cluster met at ZooKeeper.
-    static let fileName = "quorum-port"
+    package static let fileName = "quorum-port"
 
     let number: UInt16
     private let home: String

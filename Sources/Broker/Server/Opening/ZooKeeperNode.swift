@@ -3,12 +3,12 @@ internal import ApusCoordination
 internal import ApusLogEngine
 internal import ApusMetadata
 internal import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusRequests
 internal import ApusSecurity
-internal import ApusSettings
+package import ApusSettings
 internal import ApusWireProtocol
 internal import ApusZooKeeper
 
@@ -212,7 +212,7 @@ extension BrokerConfiguration {
     }
 
     /// The same with the id that its log directories have, if the settings leave that to ZooKeeper.
-    func withStoredID(_ files: any FileSystem) throws(StartError) -> BrokerConfiguration {
+    package func withStoredID(_ files: any FileSystem) throws(StartError) -> BrokerConfiguration {
         guard zooKeeper?.needsID == true else { return self }
         var damaged: String?
         for directory in logDirectories {

@@ -1,9 +1,9 @@
-internal import ApusCoordination
+package import ApusCoordination
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusSettings
+package import ApusSettings
 
 // What the quorum and the controller are given of a node's settings.
 extension BrokerConfiguration {
@@ -68,7 +68,7 @@ extension BrokerConfiguration {
             noOp: noOpInterval == 0 ? nil : noOpInterval)
     }
 
-    var metadataSegments: MetadataSegments {
+    package var metadataSegments: MetadataSegments {
         let values = layers.values
         return MetadataSegments(
             bytes: values.optionalInt64("internal.metadata.log.segment.bytes").map { Int($0) }

@@ -1,4 +1,4 @@
-internal import ApusCoordination
+package import ApusCoordination
 internal import ApusLogEngine
 internal import ApusMetrics
 internal import ApusNetworking
@@ -24,7 +24,7 @@ package enum StartError: Error, Sendable, CustomStringConvertible {
 
     init(_ error: MetaPropertiesError) { self = .meta("\(error)") }
     init(_ error: LogError) { self = .log("\(error)") }
-    init(_ error: MetadataLogError) { self = .metadata(error.withAdvice) }
+    package init(_ error: MetadataLogError) { self = .metadata(error.withAdvice) }
     init(_ error: NetworkError) { self = .network("\(error)") }
 }
 

@@ -1,9 +1,9 @@
 internal import ApusCoordination
-internal import ApusLogEngine
+package import ApusLogEngine
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
-internal import ApusReplication
+package import ApusReplication
 internal import LogCore
 
 extension Storage {
@@ -89,7 +89,7 @@ extension Storage {
     }
 
     /// How the metadata log is opened: without a record that it had it says something else.
-    static var metadataConfiguration: LogConfiguration {
+    package static var metadataConfiguration: LogConfiguration {
         var configuration = MetadataLog.configuration
         configuration.toleratesLoss = false
         return configuration
