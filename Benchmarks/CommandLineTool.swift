@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 internal import Glibc
 
@@ -79,53 +80,29 @@ enum CommandLineTool {
                 return 0
             } catch { return complain("\(error)", status: 1) }
         }
-        var bench = Workbench()
-        var names: [String] = []
-        var writesResults = false
-        var (runs, rounds, warmRounds): (Int?, Int?, Int?)
-        var kafka: String?
-        var rest = arguments[...]
-        while let argument = rest.popFirst() {
-            switch argument {
-            case "--results": writesResults = true
-            case "--rounds", "--runs", "--warm-rounds":
-                guard let count = rest.popFirst().flatMap({ Int($0) }), count > 0 else {
-                    return complain(usage, status: 2)
-                }
-                switch argument {
-                case "--runs": runs = count
-                case "--rounds": rounds = count
-                default: warmRounds = count
-                }
-            case "--scale":
-                guard let scale = rest.popFirst().flatMap({ Double($0) }), scale > 0 else {
-                    return complain(usage, status: 2)
-                }
-                bench.scale = scale
-            case "--directory", "--brokerd", "--kafka":
-                guard let path = rest.popFirst() else { return complain(usage, status: 2) }
-                switch argument {
-                case "--brokerd": bench.brokerPath = path
-                case "--kafka": kafka = path
-                default: bench.directory = path
-                }
-            case "list":
-                for scenario in scenarios { print("\(scenario.name): \(scenario.summary)") }
-                return 0
-            case _ where argument.hasPrefix("-"): return complain(usage, status: 2)
-            default:
-                names +=
-                    families[argument].map { family in
-                        scenarios.map(\.name).filter { $0.hasPrefix(family) }
-                    } ?? [argument]
-            }
-        }
         if arguments.isEmpty { return complain(usage, status: 2) }
-        bench.rounds = rounds ?? (kafka == nil ? bench.rounds : Comparison.usualRounds)
-        if let kafka {
+        do throws(UsageError) {
+            return run(try BenchmarkOptions(arguments), arguments)
+        } catch { return complain("\(error.reason)\n\(usage)", status: 2) }
+    }
+
+    private static func run(_ options: BenchmarkOptions, _ arguments: [String]) -> CInt {
+        if options.lists {
+            for scenario in scenarios { print("\(scenario.name): \(scenario.summary)") }
+            return 0
+        }
+        var names = options.names.flatMap { name in
+            families[name].map { family in scenarios.map(\.name).filter { $0.hasPrefix(family) } }
+                ?? [name]
+        }
+        let (runs, writesResults) = (options.runs, options.writesResults)
+        var bench = options.bench
+        bench.rounds =
+            options.rounds ?? (options.kafka == nil ? bench.rounds : Comparison.usualRounds)
+        if let kafka = options.kafka {
             guard names.isEmpty, runs == nil else { return complain(usage, status: 2) }
             var comparison = Comparison(bench: bench, kafka: kafka)
-            if let warmRounds { comparison.mostWarmRounds = warmRounds }
+            if let warmRounds = options.warmRounds { comparison.mostWarmRounds = warmRounds }
             // Where Kafka lies is of no use to a reader.
             let shown = arguments.map { $0 == kafka ? "KAFKA" : $0 }.joined(separator: " ")
             return compare(comparison, command: "scripts/bench " + shown, writes: writesResults)

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusSimulation
 internal import Glibc
 
@@ -11,16 +12,16 @@ struct BreakageCommand {
     private var (step, first) = (1, 0)
     private var (lists, traces) = (false, false)
 
-    init(_ arguments: [String]) throws(InvalidOption) {
-        var words = arguments[...]
-        while let word = words.popFirst() {
-            switch word {
-            case "--only": texts.append(words.popFirst() ?? "")
-            case "--every": step = max(try OptionValue.number(word, words.popFirst()), 1)
-            case "--from": first = max(try OptionValue.number(word, words.popFirst()), 0)
-            case "--list": lists = true
-            case "--trace": traces = true
-            default: throw InvalidOption(description: "unknown option '\(word)'")
+    init(_ arguments: [String]) throws(UsageError) {
+        var reader = ArgumentReader(arguments)
+        while let argument = reader.next() {
+            switch argument {
+            case .option("--only"): texts.append(reader.value() ?? "")
+            case .option("--every"): step = max(try reader.number(), 1)
+            case .option("--from"): first = max(try reader.number(), 0)
+            case .option("--list"): lists = true
+            case .option("--trace"): traces = true
+            default: throw reader.unknown
             }
         }
     }

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import Glibc
 
 /// `wiregen [--check] [FOLDER]`: brings FOLDER/Generated in step with FOLDER/Definitions, or with
@@ -7,13 +8,14 @@ internal import Glibc
 func run(_ arguments: [String]) -> CInt {
     var folder = "Sources/Network/WireProtocol"
     var isCheck = false
-    for argument in arguments {
+    var reader = ArgumentReader(arguments)
+    while let argument = reader.next() {
         switch argument {
-        case "--check": isCheck = true
-        case _ where argument.hasPrefix("-"):
+        case .option("--check"): isCheck = true
+        case .option, .operand("-"):
             report("usage: wiregen [--check] [FOLDER]")
             return 2
-        default: folder = argument
+        case .operand(let path): folder = path
         }
     }
     do {

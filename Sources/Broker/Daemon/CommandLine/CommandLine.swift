@@ -73,7 +73,9 @@ package struct DaemonCommandLine: Sendable {
                 let isKnown =
                     formatting.take(name, &reader, &problems)
                     || features.take(name, &reader, &problems) || recovering.take(name)
-                if !isKnown { problems.append("no option is called \(name)\(nearestOption(to: name))") }
+                if !isKnown {
+                    problems.append("no option is called \(name)\(nearestOption(to: name))")
+                }
             case .operand(let other) where path != nil:
                 problems.append("\(other): one properties file is enough")
             case .operand(let file): path = file

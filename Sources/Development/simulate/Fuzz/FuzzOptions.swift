@@ -1,3 +1,5 @@
+internal import ApusArguments
+
 /// What the command line asks of the fuzzer.
 struct FuzzOptions {
     /// For all targets together.
@@ -11,30 +13,24 @@ struct FuzzOptions {
     /// Where a worker notes the number of the input it is at; nil in the process that watches.
     var worker: String?
 
-    init(_ arguments: [String]) throws(InvalidOption) {
+    init(_ arguments: [String]) throws(UsageError) {
         var names: [String] = []
-        var rest = arguments[...]
-        while let argument = rest.popFirst() {
-            guard argument.hasPrefix("--") else {
-                names.append(argument)
-                continue
-            }
-            guard let value = rest.popFirst() else {
-                throw InvalidOption(description: "\(argument) needs a value")
-            }
+        var reader = ArgumentReader(arguments)
+        while let argument = reader.next() {
             switch argument {
-            case "--seconds": seconds = try Self.number(argument, value)
-            case "--seed": seed = try Self.number(argument, value)
-            case "--memory": memoryMebibytes = try Self.number(argument, value)
-            case "--only": only = try Self.number(argument, value)
-            case "--worker": worker = value
-            default: throw InvalidOption(description: "unknown option \(argument)")
+            case .option("--seconds"): seconds = try reader.number(from: 0)
+            case .option("--seed"): seed = try reader.number()
+            case .option("--memory"): memoryMebibytes = try reader.number(from: 0)
+            case .option("--only"): only = try reader.number() as UInt64
+            case .option("--worker"): worker = try reader.text("a path")
+            case .option: throw reader.unknown
+            case .operand(let name): names.append(name)
             }
         }
         if names.isEmpty { return }
         for name in names
         where !FuzzTarget.all.contains(where: { Self.matches(name, $0) }) {
-            throw InvalidOption(description: "no target \(name)")
+            throw UsageError(reason: "no target \(name)")
         }
         targets = FuzzTarget.all.filter { target in
             names.contains { Self.matches($0, target) }
@@ -43,14 +39,5 @@ struct FuzzOptions {
 
     private static func matches(_ name: String, _ target: FuzzTarget) -> Bool {
         target.name == name || target.name.hasPrefix(name + "/")
-    }
-
-    private static func number<Number: FixedWidthInteger>(
-        _ option: String, _ text: String
-    ) throws(InvalidOption) -> Number {
-        guard let number = Number(text), number >= 0 else {
-            throw InvalidOption(description: "\(option) \(text): a number from 0 expected")
-        }
-        return number
     }
 }

@@ -1,3 +1,5 @@
+internal import ApusArguments
+
 /// What the command line asks of `simulate log`.
 struct LogOptions {
     enum Job {
@@ -25,33 +27,27 @@ struct LogOptions {
                simulate log --model [--minutes M | --seconds S] [--seed N]
         """
 
-    init(_ arguments: [String]) throws(InvalidOption) {
-        var words = arguments[...]
+    init(_ arguments: [String]) throws(UsageError) {
+        var reader = ArgumentReader(arguments)
         var seed: UInt64?
         var schedule: String?
         var cut: Int?
         var isModel = false
         var seconds: Int64?
-        while let word = words.popFirst() {
-            switch word {
-            case "--trace": traces = true
-            case "--list": task = .list
-            case "--schedules": task = .schedules(nil)
-            case "--seed": seed = try OptionValue.number(word, words.popFirst())
-            case "--schedule": schedule = words.popFirst()
-            case "--model": isModel = true
-            case "--minutes": seconds = try Self.duration(word, words.popFirst(), unit: 60)
-            case "--seconds": seconds = try Self.duration(word, words.popFirst(), unit: 1)
-            case "--ends":
-                endLimit = try OptionValue.number(word, words.popFirst())
-                if endLimit < 1 {
-                    throw InvalidOption(description: "--ends takes a number above 0")
-                }
-            case "--cut": cut = try OptionValue.number(word, words.popFirst())
+        while let argument = reader.next() {
+            switch argument {
+            case .option("--trace"): traces = true
+            case .option("--list"): task = .list
+            case .option("--schedules"): task = .schedules(nil)
+            case .option("--seed"): seed = try reader.number() as UInt64
+            case .option("--schedule"): schedule = reader.value()
+            case .option("--model"): isModel = true
+            case .option("--minutes"): seconds = 60 * Int64(try reader.number(from: Int32(1)))
+            case .option("--seconds"): seconds = Int64(try reader.number(from: Int32(1)))
+            case .option("--ends"): endLimit = try reader.number(from: 1)
+            case .option("--cut"): cut = try reader.number() as Int
             default:
-                guard try plan.take(word, &words) else {
-                    throw InvalidOption(description: "unknown argument '\(word)'")
-                }
+                try plan.take(argument, &reader)
                 task = .seeds
             }
         }
@@ -64,15 +60,5 @@ struct LogOptions {
         } else if let schedule {
             task = cut.map { .cut(schedule, change: $0) } ?? .schedules(schedule)
         }
-    }
-
-    private static func duration(
-        _ option: String, _ word: String?, unit: Int64
-    ) throws(InvalidOption) -> Int64 {
-        let count: Int32 = try OptionValue.number(option, word)
-        guard count > 0 else {
-            throw InvalidOption(description: "\(option) takes a number above 0")
-        }
-        return Int64(count) * unit
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusSimulation
 
 /// What the command line asks of the simulated broker, cluster, transactions, share group, client or quorum.
@@ -14,38 +15,36 @@ struct SeedOptions {
     static let usage =
         "simulate [cluster|balance|transactions|shares|archive|client|quorum] --seeds A..B [--limit SECONDS] | --seed N [--trace]   [--sabotage NAME] [--interleave] [--twice]"
 
-    init(_ arguments: [String], of subject: SeedSubject) throws(InvalidOption) {
+    init(_ arguments: [String], of subject: SeedSubject) throws(UsageError) {
         self.subject = subject
-        var words = arguments[...]
-        while let word = words.popFirst() {
-            switch word {
-            case "--trace": traces = true
-            case "--twice": runsTwice = true
-            case "--interleave":
+        var reader = ArgumentReader(arguments)
+        while let argument = reader.next() {
+            switch argument {
+            case .option("--trace"): traces = true
+            case .option("--twice"): runsTwice = true
+            case .option("--interleave"):
                 guard [.cluster, .transactions, .shares].contains(subject) else {
-                    throw InvalidOption(
-                        description: "--interleave is for cluster, transactions and shares")
+                    throw UsageError(
+                        reason: "--interleave is for cluster, transactions and shares")
                 }
                 isInterleaved = true
-            case "--seed":
-                let seed: UInt64 = try OptionValue.number(word, words.popFirst())
+            case .option("--seed"):
+                let seed: UInt64 = try reader.number()
                 plan.seeds = seed...seed
-            case "--sabotage": sabotage = try sabotage(words.popFirst())
+            case .option("--sabotage"): sabotage = try sabotage(reader.value())
             default:
-                guard try plan.take(word, &words) else {
-                    throw InvalidOption(description: "unknown argument '\(word)'")
-                }
+                try plan.take(argument, &reader)
             }
         }
     }
 
-    private func sabotage(_ word: String?) throws(InvalidOption) -> String {
+    private func sabotage(_ word: String?) throws(UsageError) -> String {
         if let word, Sabotage(rawValue: word)?.isCompiledIn == false {
-            throw InvalidOption(
-                description: "this build lacks \(word); scripts/simulate makes one that has it")
+            throw UsageError(
+                reason: "this build lacks \(word); scripts/simulate makes one that has it")
         }
         if let word, subject.sabotages.contains(word) { return word }
         let names = subject.sabotages.joined(separator: ", ")
-        throw InvalidOption(description: "--sabotage takes one of \(names)")
+        throw UsageError(reason: "--sabotage takes one of \(names)")
     }
 }

@@ -1,3 +1,5 @@
+internal import ApusArguments
+
 /// Which seeds are to be run, and how they are shared out to processes: what the commands that run
 /// seeds have in common.
 struct SeedPlan {
@@ -7,6 +9,9 @@ struct SeedPlan {
         case hang
     }
 
+    /// Seeds in a range: more than anyone can wait for, and few enough to be counted.
+    private static let longestRange: UInt64 = 1_000_000_000
+
     var seeds: ClosedRange<UInt64> = 1...100
     /// The part of them that this process runs as a worker.
     private(set) var slice: ClosedRange<UInt64>?
@@ -15,18 +20,30 @@ struct SeedPlan {
     private(set) var limit: UInt32 = 120
     private(set) var mishaps: [UInt64: Mishap] = [:]
 
-    /// Takes an option with its value; returns false if it is none of these.
+    /// Takes an option with its value, and throws if it is none of these.
     mutating func take(
-        _ word: String, _ words: inout ArraySlice<String>
-    ) throws(InvalidOption) -> Bool {
-        switch word {
-        case "--seeds": seeds = try OptionValue.range(word, words.popFirst())
-        case "--worker": slice = try OptionValue.range(word, words.popFirst())
-        case "--limit": limit = try OptionValue.number(word, words.popFirst())
-        case "--trap-at": mishaps[try OptionValue.number(word, words.popFirst())] = .trap
-        case "--hang-at": mishaps[try OptionValue.number(word, words.popFirst())] = .hang
-        default: return false
+        _ argument: ArgumentReader.Argument, _ reader: inout ArgumentReader
+    ) throws(UsageError) {
+        switch argument {
+        case .option("--seeds"): seeds = try Self.range(&reader)
+        case .option("--worker"): slice = try Self.range(&reader)
+        case .option("--limit"): limit = try reader.number()
+        case .option("--trap-at"): mishaps[try reader.number()] = .trap
+        case .option("--hang-at"): mishaps[try reader.number()] = .hang
+        default: throw reader.unknown
         }
-        return true
+    }
+
+    private static func range(
+        _ reader: inout ArgumentReader
+    ) throws(UsageError) -> ClosedRange<UInt64> {
+        try reader.value(expecting: "a range like 1..1000, of at most \(longestRange) seeds,") {
+            text in
+            let ends = text.split(separator: "..").map { UInt64($0) }
+            guard ends.count == 2, let first = ends[0], let last = ends[1], first <= last,
+                last - first < longestRange
+            else { return nil }
+            return first...last
+        }
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 
 /// What the arguments of `gatewayd`, the file that they name, and the variables come to.
@@ -15,26 +16,24 @@ enum GatewayCommandLine {
     init(_ arguments: [String], variables: [String: String], files: any FileSystem) {
         var (paths, overrides, problems): ([String], [String], [String]) = ([], [], [])
         var isContainer = false
-        var rest = arguments[...]
-        while let argument = rest.popFirst() {
+        var reader = ArgumentReader(arguments, syntax: .wholeWords(attaching: ["--override"]))
+        while let argument = reader.next() {
             switch argument {
-            case "--help", "-h", "--version":
-                self = .print(argument == "--version" ? "gatewayd \(Release.version)" : Self.help)
+            case .option("--help"), .option("-h"):
+                self = .print(Self.help)
                 return
-            case "--container": isContainer = true
-            case "--override": overrides.append(rest.popFirst() ?? "")
-            case _ where argument.hasPrefix("--override="):
-                overrides.append(String(argument.dropFirst(11)))
-            case _ where argument.hasPrefix("-"):
-                let name = String(argument.prefix { $0 != "=" })
-                let meant = NearestName.find(
-                    name, among: ["--override", "--container", "--help", "--version"])
-                problems.append(
-                    "no option is called \(name)" + (meant.map { "; did you mean \($0)?" } ?? ""))
-            case _ where argument.first(where: { $0 == "=" || $0 == "/" }) == "=":
-                problems.append(
-                    "\(argument.prefix { $0 != "=" }): write --override before a setting")
-            default: paths.append(argument)
+            case .option("--version"):
+                self = .print("gatewayd \(Release.version)")
+                return
+            case .option("--container"): isContainer = true
+            case .option("--override"): overrides.append(reader.value() ?? "")
+            case .option, .operand("-"):
+                let name = String(reader.word.prefix { $0 != "=" })
+                let names = ["--override", "--container", "--help", "--version"]
+                problems.append("no option is called \(name)" + name.suggestion(among: names))
+            case .operand(let word) where word.first(where: { $0 == "=" || $0 == "/" }) == "=":
+                problems.append("\(word.prefix { $0 != "=" }): write --override before a setting")
+            case .operand(let path): paths.append(path)
             }
         }
         if paths.count > 1 { problems.append("one properties file is enough") }
