@@ -161,6 +161,13 @@ let sources: [Target] = [
             "Primitives", "RecordFormat", "Replication", "Requests", "S3", "Security", "Settings",
             "WireProtocol", "ZooKeeper",
         ]),
+    module(
+        "Broker/Daemon",
+        [
+            "Arguments", "Coordination", "LogCore", "LogEngine", "Metadata", "Primitives",
+            "RecordFormat", "Replication", "Requests", "Security", "Server", "Settings",
+            "WireProtocol",
+        ]),
 
     module(
         "Clients/Client",
@@ -177,7 +184,7 @@ let sources: [Target] = [
     module(
         "Registry/Gateway",
         [
-            "AccessControl", "Client", "HTTP", "JSONText", "Networking", "Primitives",
+            "AccessControl", "Arguments", "Client", "HTTP", "JSONText", "Networking", "Primitives",
             "RecordFormat", "Schemas", "Security", "WireProtocol",
         ]),
 
@@ -189,8 +196,8 @@ let sources: [Target] = [
         "Events/EventsNode",
         ["Client", "Events", "EventsClient", "Metrics", "Primitives", "Server"]),
 
-    program("brokerd", ["Server"]),
-    program("controllerd", ["Server"]),
+    program("brokerd", ["Daemon"]),
+    program("controllerd", ["Daemon"]),
     program("gatewayd", ["Gateway"]),
     program(
         "apus",
@@ -203,18 +210,18 @@ let sources: [Target] = [
     module(
         "Development/Simulation",
         [
-            "Archive", "CAllocations", "Client", "ClusterArchive", "Coordination", "Health",
-            "LogCore", "LogEngine", "Metadata", "Networking", "ObjectStorage", "Primitives",
-            "RecordFormat", "Server", "Settings", "WireProtocol",
+            "Archive", "CAllocations", "Client", "ClusterArchive", "Coordination", "Daemon",
+            "Health", "LogCore", "LogEngine", "Metadata", "Networking", "ObjectStorage",
+            "Primitives", "RecordFormat", "Server", "Settings", "WireProtocol",
         ]),
     tool(
         "Development/simulate",
         [
-            "Archive", "Gateway", "HTTP", "JSONText", "LogCore", "LogEngine", "Metadata",
-            "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3", "Schemas",
-            "Security", "Server", "Settings", "Simulation", "WireProtocol",
+            "Archive", "Arguments", "Daemon", "Gateway", "HTTP", "JSONText", "LogCore", "LogEngine",
+            "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3",
+            "Schemas", "Security", "Server", "Settings", "Simulation", "WireProtocol",
         ]),
-    tool("Development/wiregen", []),
+    tool("Development/wiregen", ["Arguments"]),
 ]
 
 /// The folders below `Tests`. Each may also import what lies below the modules that it names.
@@ -225,6 +232,7 @@ let testTargets: [Target] = [
     testSupport("Support/BrokerHarness", ["Client", "Server", "TestSupport"]),
 
     tests("Base/PrimitivesTests", ["Primitives"]),
+    tests("Base/ArgumentsTests", ["Arguments"]),
     tests("Base/JSONTextTests", ["JSONText"]),
     tests("Storage/RecordFormatTests", ["JSONText", "RecordFormat"]),
     tests("Storage/ArchiveTests", ["LogShapes"]),
@@ -241,7 +249,7 @@ let testTargets: [Target] = [
     tests("ReplicationTests", ["Replication"]),
     tests("Broker/ConsoleTests", ["Console"]),
     tests("Broker/ClusterArchiveTests", ["BrokerHarness", "apus"]),
-    tests("Broker/ServerTests", ["LogShapes", "Server", "apus"]),
+    tests("Broker/ServerTests", ["Daemon", "LogShapes", "apus"]),
     tests("Broker/TieringTests", ["Client", "Server"]),
     tests("Clients/ClientTests", ["BrokerHarness", "JSON", "LogShapes"]),
     tests("Clients/ClientErrorTests", ["Simulation"]),
@@ -264,7 +272,8 @@ let testTargets: [Target] = [
 let others: [Target] = [
     .executableTarget(
         name: "ApusBenchmarks",
-        dependencies: named(["CPlatform", "CTLS", "EventsClient", "Server"]), path: "Benchmarks",
+        dependencies: named(["Arguments", "CPlatform", "CTLS", "EventsClient", "Server"]),
+        path: "Benchmarks",
         exclude: ["README.md", "RESULTS.md", "KAFKA.md", "quix_count.py"], swiftSettings: settings),
     // What the interop suite runs as a user's program, so it sees only the public API.
     .executableTarget(

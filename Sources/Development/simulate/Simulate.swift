@@ -1,3 +1,4 @@
+internal import ApusArguments
 internal import ApusPrimitives
 internal import ApusSimulation
 internal import Glibc
@@ -41,21 +42,21 @@ enum Simulate {
             for target in FuzzTarget.all { print("\(target.name)\t\(target.about)") }
             return true
         }
-        do throws(InvalidOption) {
+        do throws(UsageError) {
             let options = try FuzzOptions(arguments)
             return options.worker == nil
                 ? FuzzSupervisor(options: options).run() : FuzzWorker(options: options).run()
         } catch {
-            stop("\(error.description)\n\(usage)")
+            stop("\(error.reason)\n\(usage)")
         }
     }
 
     private static func seeds(_ arguments: [String], of subject: SeedSubject) -> Bool {
-        do throws(InvalidOption) {
+        do throws(UsageError) {
             let options = try SeedOptions(arguments, of: subject)
             return SeedCommand(options: options).run()
         } catch {
-            stop("\(error.description)\n\(usage)")
+            stop("\(error.reason)\n\(usage)")
         }
     }
 
@@ -74,18 +75,18 @@ enum Simulate {
     }
 
     private static func log(_ arguments: [String]) -> Bool {
-        do throws(InvalidOption) {
+        do throws(UsageError) {
             return LogCommand(options: try LogOptions(arguments)).run()
         } catch {
-            stop("\(error.description)\n\(usage)")
+            stop("\(error.reason)\n\(usage)")
         }
     }
 
     private static func breakages(_ arguments: [String]) -> Bool {
-        do throws(InvalidOption) {
+        do throws(UsageError) {
             return try BreakageCommand(arguments).run()
         } catch {
-            stop("\(error.description)\n\(usage)")
+            stop("\(error.reason)\n\(usage)")
         }
     }
 

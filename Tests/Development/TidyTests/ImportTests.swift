@@ -73,7 +73,8 @@ struct ImportTests {
             ("EventsClient", ["Server"]),
             ("gatewayd", ["LogEngine", "Metadata"]),
             ("apus", ["Coordination", "Replication", "GroupsAndTransactions"]),
-            ("Server", ["Client"]),
+            ("Server", ["Client", "Daemon", "Arguments"]),
+            ("EventsNode", ["Daemon", "Arguments"]),
             ("Replication", ["Coordination"]),
             ("GroupsAndTransactions", ["Coordination", "Replication", "Networking", "LogEngine"]),
         ])

@@ -103,7 +103,7 @@ struct TidyTests {
             "Console", "Coordination", "GroupsAndTransactions", "Metadata", "Metrics",
             "Connections",
             "AccessControl", "Patterns", "Replication",
-            "Requests", "Server", "Settings", "ZooKeeper",
+            "Requests", "Server", "Daemon", "Settings", "ZooKeeper",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))
         expectNone(

@@ -1,3 +1,4 @@
+import ApusDaemon
 import ApusMetadata
 import ApusPrimitives
 import ApusServer

@@ -1,5 +1,5 @@
+internal import ApusDaemon
 internal import ApusPrimitives
-internal import ApusServer
 internal import ApusSettings
 
 /// The command line of a simulated node.

@@ -1,3 +1,4 @@
+internal import ApusDaemon
 package import ApusNetworking
 package import ApusPrimitives
 internal import ApusServer

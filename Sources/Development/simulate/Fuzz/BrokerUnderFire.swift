@@ -1,3 +1,4 @@
+internal import ApusDaemon
 internal import ApusNetworking
 internal import ApusPrimitives
 internal import ApusServer

@@ -3,6 +3,7 @@ import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 
 @Suite("Features of a cluster", .serialized) struct FeatureTests {

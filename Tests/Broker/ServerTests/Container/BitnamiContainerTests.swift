@@ -3,6 +3,7 @@ import ApusSecurity
 import ApusWireProtocol
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusMetadata
 @testable import ApusServer
 @testable import ApusSettings

@@ -3,6 +3,7 @@ import ApusPrimitives
 import ApusSecurity
 import Synchronization
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 

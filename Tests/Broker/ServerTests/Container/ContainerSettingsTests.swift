@@ -2,6 +2,7 @@ import ApusPrimitives
 import ApusSecurity
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusMetadata
 @testable import ApusServer
 @testable import ApusSettings

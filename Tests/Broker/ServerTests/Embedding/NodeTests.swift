@@ -1,3 +1,4 @@
+import ApusDaemon
 import ApusPrimitives
 import ApusRecordFormat
 import ApusServer

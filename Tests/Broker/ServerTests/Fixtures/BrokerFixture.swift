@@ -3,6 +3,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusRequests
 @testable import ApusServer
 @testable import ApusSettings

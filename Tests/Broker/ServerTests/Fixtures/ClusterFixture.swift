@@ -5,6 +5,7 @@ import ApusWireProtocol
 import Synchronization
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 

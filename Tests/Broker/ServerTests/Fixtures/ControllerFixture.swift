@@ -3,6 +3,7 @@ import ApusPrimitives
 import ApusRequests
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 

@@ -6,6 +6,7 @@ import ApusWireProtocol
 import Synchronization
 
 @testable import ApusConnections
+@testable import ApusDaemon
 @testable import ApusMetadata
 @testable import ApusReplication
 @testable import ApusRequests

@@ -4,6 +4,7 @@ import ApusPrimitives
 import ApusWireProtocol
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusReplication
 @testable import ApusRequests
 @testable import ApusServer

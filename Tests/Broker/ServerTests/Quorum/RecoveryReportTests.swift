@@ -2,6 +2,7 @@ import ApusPrimitives
 import Glibc
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import apus
 

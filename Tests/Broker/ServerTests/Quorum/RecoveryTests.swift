@@ -3,6 +3,7 @@ import ApusTestSupport
 import ApusWireProtocol
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 @testable import apus

@@ -3,6 +3,7 @@ import ApusWireProtocol
 import Dispatch
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusMetadata
 @testable import ApusReplication
 @testable import ApusRequests

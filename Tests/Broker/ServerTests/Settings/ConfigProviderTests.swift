@@ -3,6 +3,7 @@ import ApusWireProtocol
 import Glibc
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 

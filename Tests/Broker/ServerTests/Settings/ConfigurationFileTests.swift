@@ -1,6 +1,7 @@
 import ApusPrimitives
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 

@@ -4,6 +4,7 @@ import ApusRecordFormat
 import ApusSecurity
 import Testing
 
+@testable import ApusDaemon
 @testable import ApusServer
 @testable import ApusSettings
 
