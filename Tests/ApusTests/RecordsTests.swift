@@ -2,6 +2,7 @@ internal import ApusBrokerHarness
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusTestSupport
 internal import Foundation
 internal import Testing
 
@@ -203,13 +204,7 @@ internal import Testing
         #expect(none.code == .success)
         #expect(none.output == "2 records sent, none acknowledged (acks 0)\n")
         // They left, though nobody said so: the broker writes them in its own time.
-        let clock = PosixClock()
-        let end = clock.monotonic().adding(milliseconds: 300_000)
-        var read = ""
-        while read != "x\ny\n", clock.monotonic() < end {
-            read = await apus("consume", "t", at: broker.address).output
-        }
-        #expect(read == "x\ny\n")
+        try await eventually { await apus("consume", "t", at: broker.address).output == "x\ny\n" }
         let gone = await apus("produce", "t", input: ["x\n"], at: TestBroker.nobody)
         #expect(gone.code == .unreachable && gone.output == "0 records acknowledged\n")
     }

@@ -1,3 +1,4 @@
+import ApusTestSupport
 import LogCore
 import Synchronization
 import Testing
@@ -63,7 +64,7 @@ struct EmbeddedFollowTests {
             return count
         }
         try await topic.append("one")
-        while !isThere.withLock({ $0 }) { await Task.yield() }
+        try await eventually { isThere.withLock { $0 } }
         task.cancel()
         #expect(try await task.value == 1)
     }

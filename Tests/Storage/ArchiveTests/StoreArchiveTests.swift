@@ -299,7 +299,7 @@ struct StoreArchiveTests {
         (options.archive, options.diskThreads) = (settings, 1)
         let store = try await LogStore.open(root + "/store", options: options)
         let partition = try fill(store)
-        while try partition.core.log.logStartOffset == .zero { await Task.yield() }
+        try await eventually { try partition.core.log.logStartOffset != .zero }
 
         #expect(failure { try store.backup(to: root + "/backup") }.contains("only in the archive"))
 
