@@ -22,7 +22,7 @@ from cases.security import allow
 from cluster import Cluster, Node
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AclOperation, AdminClient, NewTopic, ResourceType
-from harness import Context, require
+from harness import Context, print_left_out, require
 
 # The first whole number that a double cannot hold.
 LONG = 2**53 + 1
@@ -412,6 +412,13 @@ SCENARIOS = {
     more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
     more.lost_coordinators_are_named: ([3], {}),
 }
+#: What --short runs, and with how many brokers.
+SHORT = {
+    (messages_are_merged_searched_linked_and_followed, 1),
+    (groups_show_lag_and_move_after_a_preview, 1),
+    (a_topic_is_created_written_changed_and_deleted, 1),
+    (a_lost_broker_comes_first, 3),
+}
 
 
 def passes(scenario, count, page, context, screenshots) -> bool:
@@ -433,9 +440,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--brokerd", required=True)
     parser.add_argument("--only", default="", help="the scenarios whose name matches this pattern")
+    parser.add_argument("--short", action="store_true", help="only the main views")
     parser.add_argument("--screenshots", type=Path, help="a directory for pictures of the views")
     arguments = parser.parse_args()
-    chosen = [s for s in SCENARIOS if re.search(arguments.only, s.__name__)]
+    runs = [(scenario, count) for scenario, (counts, _) in SCENARIOS.items() for count in counts]
+    named = [run for run in runs if re.search(arguments.only, run[0].__name__)]
+    chosen = [run for run in named if run in SHORT or not arguments.short]
     if not chosen:
         parser.error(f"no scenario matches {arguments.only}")
     if arguments.screenshots:
@@ -443,11 +453,9 @@ def main() -> int:
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         with closing(Browser(Path(directory, "profile"))) as page:
             context = Context(arguments.brokerd, None, Path(directory), short=True)
-            results = [
-                passes(scenario, count, page, context, arguments.screenshots)
-                for scenario in chosen
-                for count in SCENARIOS[scenario][0]
-            ]
+            results = [passes(*run, page, context, arguments.screenshots) for run in chosen]
+    print_left_out(len(named) - len(chosen))
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
 
 

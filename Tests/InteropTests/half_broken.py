@@ -33,6 +33,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic
 from false_alarms import ELECTION
+from harness import print_left_out
 
 TOPIC = "watched"
 #: Seconds within which writes go on, and librdkafka's `socket.timeout.ms`.
@@ -293,6 +294,8 @@ CASES = {
         full_disk,
     )
 }
+#: What --short runs: a damaged file, a lost link and a full disk.
+SHORT = ["oldest_segment", "unreachable_leader", "full_disk"]
 
 
 def try_case(name: str, cluster: Cluster) -> str:
@@ -339,14 +342,22 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--brokerd", required=True)
     parser.add_argument("--case", choices=CASES, help="default: all, four at a time")
+    parser.add_argument("--short", action="store_true", help=", ".join(SHORT))
     options = parser.parse_args()
     if options.case:
         return run_alone(options.case, options.brokerd)
     command = [sys.executable, __file__, "--brokerd", options.brokerd, "--case"]
+    chosen = SHORT if options.short else list(CASES)
+    names = list(chosen)
+    if "frozen_disk" in names and not os.path.exists("/dev/loop-control"):
+        print("skip  frozen_disk: this machine has no loop devices", flush=True)
+        names.remove("frozen_disk")
     with ThreadPoolExecutor(4) as pool:
-        return int(
-            any(list(pool.map(lambda name: subprocess.call([*command, name]), CASES)))
-        )
+        codes = list(pool.map(lambda name: subprocess.call([*command, name]), names))
+    passed, skipped = codes.count(0), len(chosen) - len(names)
+    print_left_out(len(CASES) - len(chosen))
+    print(f"{passed} passed, {len(names) - passed} failed, {skipped} skipped")
+    return int(any(codes))
 
 
 if __name__ == "__main__":

@@ -170,6 +170,12 @@ def reason(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}{place}"
 
 
+def print_left_out(count: int) -> None:
+    """scripts/test adds up these lines."""
+    if count:
+        print(f"left out of the short form: {count} cases", flush=True)
+
+
 def run(context: Context, cases, verbose=False) -> int:
     """Runs the cases in order, prints a line for each and the closing line; 0 if none failed."""
     passed = failed = skipped = 0

@@ -25,12 +25,8 @@ def main() -> int:
     parser.add_argument("--verbose", action="store_true", help="tracebacks and the clients' logs")
     options = parser.parse_args()
 
-    chosen = [
-        c
-        for c in cases.all_cases()
-        if any(pattern in c.name for pattern in options.only or [""])
-        and not (options.short and c.full_only)
-    ]
+    named = [c for c in cases.all_cases() if any(p in c.name for p in options.only or [""])]
+    chosen = [c for c in named if not (options.short and c.full_only)]
     if options.list:
         print(*(c.name for c in chosen), sep="\n")
         return 0
@@ -41,6 +37,7 @@ def main() -> int:
     if not options.brokerd and not options.bootstrap:
         parser.error("give --brokerd or --bootstrap")
 
+    harness.print_left_out(len(named) - len(chosen))
     # The clients log each refused connection while a broker restarts; cases judge the outcome.
     logging.basicConfig(level=logging.INFO if options.verbose else logging.CRITICAL)
     with harness.scratch_folder(options.keep) as folder:
