@@ -175,6 +175,18 @@ let sources: [Target] = [
             "Codecs", "Connections", "HTTP", "Health", "Networking", "Primitives", "RecordFormat",
             "Security", "WireProtocol",
         ]),
+    module(
+        "Clients/Administration",
+        [
+            "Balancing", "Client", "Health", "JSONText", "Metadata", "Networking", "Primitives",
+            "Security", "Settings", "WireProtocol",
+        ]),
+    module(
+        "Clients/ClusterBackup",
+        [
+            "Arguments", "Client", "Metadata", "ObjectStorage", "Primitives", "RecordFormat", "S3",
+            "WireProtocol",
+        ]),
 
     module("Registry/Schemas", ["JSONText", "Patterns", "Primitives"]),
     module(
@@ -202,9 +214,10 @@ let sources: [Target] = [
     program(
         "apus",
         [
-            "Arguments", "Balancing", "Client", "Health", "JSONText", "LogEngine", "LogInspection",
-            "Metadata", "Networking", "ObjectStorage", "Primitives", "RecordFormat", "S3",
-            "SchemaClient", "Schemas", "Security", "Settings", "WireProtocol", "ZooKeeper",
+            "Administration", "Arguments", "Balancing", "Client", "ClusterBackup", "Health",
+            "JSONText", "LogEngine", "LogInspection", "Metadata", "Networking", "ObjectStorage",
+            "Primitives", "RecordFormat", "S3", "SchemaClient", "Schemas", "Security", "Settings",
+            "WireProtocol", "ZooKeeper",
         ]),
 
     module(
@@ -253,6 +266,8 @@ let testTargets: [Target] = [
     tests("Broker/TieringTests", ["Client", "Server"]),
     tests("Clients/ClientTests", ["BrokerHarness", "JSON", "LogShapes"]),
     tests("Clients/ClientErrorTests", ["Simulation"]),
+    tests("Clients/AdministrationTests", ["Administration"]),
+    tests("Clients/ClusterBackupTests", ["ClusterBackup"]),
     tests("Registry/SchemaLanguageTests", ["Schemas"]),
     tests("Registry/SchemasTests", ["Schemas"]),
     tests(

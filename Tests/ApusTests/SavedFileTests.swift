@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusBrokerHarness
 internal import ApusPrimitives
 internal import ApusTestSupport

@@ -5,7 +5,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 internal import Synchronization
 
-/// `POST /health`: asks the cluster what `apus cluster` asks, and replies with the same findings.
+/// `POST /health`: sends the questions of `HealthSurvey`, and replies with the findings.
 ///
 /// Metadata comes first. All other requests then go out together, so brokers that hang cost one
 /// timeout in all. Responses arrive on any thread, and the last one sends the reply.
@@ -27,30 +27,36 @@ final class HealthCheck: Sendable {
         request.allowAutoTopicCreation = false
         call.ask(request, version: 9, of: nil) { [self] metadata in
             state.withLock { $0.facts.addPartitions(of: metadata) }
-            askForQuorum()
-            askForFencedBrokers()
+            ask(HealthSurvey.quorum)
+            ask(HealthSurvey.fencedBrokers)
             for broker in metadata.brokers.map({ BrokerID($0.nodeId) }) {
-                askForDirectories(of: broker)
-                askForClock(of: broker)
-                ask(GroupTrouble.request, version: 5, of: broker) { response, facts in
-                    facts.groupTroubles += response.map { GroupTrouble.all(in: $0) } ?? []
-                }
+                ask(HealthSurvey.directories(of: broker), of: broker)
+                ask(HealthSurvey.clock(of: broker, against: call.world.clock), of: broker)
+                ask(HealthSurvey.groupTroubles, of: broker)
             }
-            askCoordinators(metadata)
+            ask(HealthSurvey.groupCoordinators, metadata)
+            ask(HealthSurvey.transactionCoordinators, metadata)
             finishOne()
         }
     }
 
-    /// - Parameter record: gets nil if the broker does not respond.
-    private func ask<Request: RequestMessage>(
-        _ request: Request, version: Int16, of broker: BrokerID? = nil,
-        record: @escaping @Sendable (Request.Response?, inout ClusterFacts) -> Void
-    ) {
+    private func ask<Request>(_ question: HealthQuestion<Request>, of broker: BrokerID? = nil) {
         state.withLock { $0.unanswered += 1 }
-        call.backend.ask(request, version: version, of: broker, as: call.user, from: call.address) {
-            [self] response in
-            state.withLock { record(response, &$0.facts) }
+        call.backend.ask(
+            question.request, version: question.version, of: broker, as: call.user,
+            from: call.address
+        ) { [self] response in
+            state.withLock { question.record(response, &$0.facts) }
             finishOne()
+        }
+    }
+
+    private func ask<Request>(_ probe: CoordinatorProbe<Request>, _ metadata: MetadataResponse) {
+        let partitions = metadata.topics.first { $0.name == probe.topic }?.partitions ?? []
+        let questions = probe.questions(
+            for: partitions.map { (PartitionIndex($0.partitionIndex), BrokerID($0.leaderId)) })
+        for broker in metadata.brokers.map({ BrokerID($0.nodeId) }) {
+            if let question = questions[broker] { ask(question, of: broker) }
         }
     }
 
@@ -61,88 +67,6 @@ final class HealthCheck: Sendable {
         }
         guard let facts else { return }
         call.inLane { [call] in call.reply(Reply(json: facts.json)) }
-    }
-
-    private func askForQuorum() {
-        var request = DescribeQuorumRequest()
-        request.topics = [.init()]
-        request.topics[0].topicName = "__cluster_metadata"
-        request.topics[0].partitions = [.init()]
-        ask(request, version: 2) { response, facts in
-            if let response { facts.addQuorum(response) } else { facts.hasController = false }
-        }
-    }
-
-    private func askForFencedBrokers() {
-        var request = DescribeClusterRequest()
-        request.includeFencedBrokers = true
-        ask(request, version: 2) { response, facts in
-            for broker in response?.brokers ?? [] where broker.isFenced {
-                facts.fencedBrokers.append(BrokerID(broker.brokerId))
-            }
-        }
-    }
-
-    private func askForDirectories(of broker: BrokerID) {
-        var request = DescribeLogDirsRequest()
-        request.topics = []
-        ask(request, version: 4, of: broker) { response, facts in
-            guard let response else {
-                let sentence = "broker \(broker) does not respond; check that it is running"
-                return facts.unreachable.append(("Broker \(broker)", sentence))
-            }
-            facts.addDirectories(response, of: broker)
-        }
-    }
-
-    private func askForClock(of broker: BrokerID) {
-        var request = ApiVersionsRequest()
-        (request.clientSoftwareName, request.clientSoftwareVersion) = ("apus", "0")
-        request.includeWallClock = true
-        let clock = call.world.clock
-        let before = clock.wall().rawValue
-        ask(request, version: 3, of: broker) { response, facts in
-            guard let theirs = response?.wallClockMs, (0..<Int64.max / 2).contains(theirs) else {
-                return
-            }
-            let after = max(before, clock.wall().rawValue)
-            facts.clocks.append((broker, theirs - after...theirs - before))
-        }
-    }
-
-    private func askCoordinators(_ metadata: MetadataResponse) {
-        forEachLeader(of: CoordinatorProbe.groupTopic, metadata) { broker, ids, probe in
-            var request = DescribeGroupsRequest()
-            request.groups = ids
-            ask(request, version: 5, of: broker) { response, facts in
-                let errors = response?.groups.map { ($0.groupId, $0.errorCode) }
-                facts.unloaded += probe.unloaded(errors ?? []).map { (broker, $0) }
-            }
-        }
-        forEachLeader(of: CoordinatorProbe.transactionTopic, metadata) { broker, ids, probe in
-            var request = DescribeTransactionsRequest()
-            request.transactionalIds = ids
-            ask(request, version: 0, of: broker) { response, facts in
-                let errors = response?.transactionStates.map { ($0.transactionalId, $0.errorCode) }
-                facts.unloaded += probe.unloaded(errors ?? []).map { (broker, $0) }
-            }
-        }
-    }
-
-    private func forEachLeader(
-        of topic: String, _ metadata: MetadataResponse,
-        _ body: (BrokerID, [String], CoordinatorProbe) -> Void
-    ) {
-        guard let partitions = metadata.topics.first(where: { $0.name == topic })?.partitions else {
-            return
-        }
-        let probe = CoordinatorProbe(topic: topic, partitionCount: partitions.count)
-        for broker in metadata.brokers {
-            let ids = partitions.filter { $0.leaderId == broker.nodeId }.compactMap {
-                probe.ids[PartitionIndex($0.partitionIndex)]
-            }
-            if !ids.isEmpty { body(BrokerID(broker.nodeId), ids, probe) }
-        }
     }
 }
 

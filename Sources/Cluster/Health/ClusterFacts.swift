@@ -5,7 +5,7 @@ package import ApusWireProtocol
 package struct ClusterFacts: Sendable {
     /// A voter or an observer of the metadata quorum.
     package struct QuorumMember: Sendable {
-        let id: BrokerID
+        package let id: BrokerID
         let sinceFetch: Int64?
         let hasFetched: Bool
         let unrecordedAddress: String?

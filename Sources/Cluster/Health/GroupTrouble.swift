@@ -1,5 +1,5 @@
 internal import ApusPrimitives
-package import ApusWireProtocol
+internal import ApusWireProtocol
 
 /// A share group that is stalled, or whose dead-letter topic is unusable.
 package struct GroupTrouble: Sendable {
@@ -10,14 +10,7 @@ package struct GroupTrouble: Sendable {
     package let isStalled: Bool
     package let reason: String
 
-    /// Asks a broker for the troubles that it knows of. Kafka responds without any.
-    package static var request: ListGroupsRequest {
-        var request = ListGroupsRequest()
-        (request.includeTroubles, request.typesFilter) = (true, ["share"])
-        return request
-    }
-
-    package static func all(in response: ListGroupsResponse) -> [GroupTrouble] {
+    static func all(in response: ListGroupsResponse) -> [GroupTrouble] {
         response.troubles.map {
             GroupTrouble(
                 group: $0.groupId, deadLetterTopic: $0.deadLetterTopic, isStalled: $0.isStalled,

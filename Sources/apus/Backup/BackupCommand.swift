@@ -1,5 +1,6 @@
 internal import ApusArguments
 internal import ApusClient
+internal import ApusClusterBackup
 internal import ApusPrimitives
 
 /// `apus backup`: copies a running cluster into a directory or a bucket.
@@ -45,7 +46,8 @@ struct BackupCommand: ClusterCommand {
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         try await location.open(for: .writing, session) { directory in
-            let (backup, copied) = try await BackupRun.run(into: directory, request, session)
+            let (backup, copied) = try await BackupRun.run(
+                into: directory, request, session.forBackups)
             write(backup, copied: Int64(copied), session)
             return .success
         }

@@ -1,3 +1,4 @@
+internal import ApusClusterBackup
 internal import ApusPrimitives
 
 /// `apus restore --list`: a row for each topic of the latest backup, and then of each kept copy.
@@ -26,10 +27,9 @@ enum BackupListing {
     private static func rows(of backup: ClusterBackup, kept: UInt32?) -> [Row] {
         if kept != nil, backup.userTopics.isEmpty { return [Row(kept: kept, time: backup.time)] }
         return backup.userTopics.map { topic in
-            let files = topic.partitions.flatMap { backup[$0].files }
-            return Row(
+            Row(
                 kept: kept, time: backup.time, topic: topic,
-                bytes: files.reduce(0) { $0 + Int64($1.size) })
+                bytes: backup.byteCount(of: topic))
         }
     }
 }

@@ -1,11 +1,9 @@
 internal import ApusArguments
 internal import ApusClient
+internal import ApusClusterBackup
 internal import ApusPrimitives
 
 /// `apus prune`: removes kept copies, or topics from them, without asking the cluster for anything.
-///
-/// The manifest is committed before any file is removed, so an interrupted run leaves each copy whole
-/// or gone. The next backup or prune frees the space.
 ///
 /// It is not a flag of `apus backup`, so that a scheduled backup cannot turn into one that only prunes.
 struct PruneCommand: ClusterCommand {
@@ -32,16 +30,12 @@ struct PruneCommand: ClusterCommand {
         + BackupLocation.options
 
     private let location: BackupLocation
-    private let topics: TopicChoice
-    private let numbers: [UInt32]
-    /// In milliseconds.
-    private let age: Int64?
+    private let pruning: BackupPruning
 
     init(_ options: Options) throws(UsageError) {
         location = try BackupLocation(options)
-        topics = TopicChoice(options)
-        age = try options.timeSpan("--older-than")
-        numbers = try options.texts("--kept").map { text throws(UsageError) in
+        let age = try options.timeSpan("--older-than")
+        let numbers = try options.texts("--kept").map { text throws(UsageError) -> UInt32 in
             guard let number = UInt32(text) else {
                 throw UsageError(reason: "--kept \(text): the number of a kept copy expected")
             }
@@ -50,41 +44,15 @@ struct PruneCommand: ClusterCommand {
         if numbers.isEmpty, age == nil {
             throw UsageError(reason: "which copies? Give --kept or --older-than")
         }
+        pruning = BackupPruning(topics: TopicChoice(options), numbers: numbers, age: age)
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
         try await location.open(for: .pruning, session) { directory in
-            try prune(directory, session)
+            let (pruned, freed, kept) = try pruning.run(in: directory, session.forBackups)
+            write(pruned, freed: freed, kept, session)
             return .success
         }
-    }
-
-    private func prune(_ directory: ClusterBackupDirectory, _ session: ClusterSession) throws {
-        var backup = try directory.completeManifest(note: session.note)
-        for number in numbers { _ = try backup.keptCopy(number) }
-        let (now, before) = (session.cluster.clock.wall(), backup.byteCount)
-        let due = backup.kept.filter { isDue($0, at: now) }
-        if !numbers.isEmpty {
-            try topics.expectMatches(among: due.flatMap(\.topicNames), in: "the copies to prune")
-        }
-        let pruned = due.filter {
-            topics.isEverything || $0.topicNames.contains(where: topics.contains)
-        }
-        backup.kept = backup.kept.compactMap { copy in
-            guard pruned.contains(where: { $0.number == copy.number }) else { return copy }
-            var rest = copy
-            rest.backup = copy.backup.keepingTopics { !topics.contains($0.name) }
-            return rest.topicNames.isEmpty ? nil : rest
-        }
-        // The id stays, so an unfinished restore can still be continued.
-        if !pruned.isEmpty { try directory.commit(backup, written: []) }
-        try directory.removeUnlisted()
-        write(pruned, freed: before - backup.byteCount, backup.kept, session)
-    }
-
-    private func isDue(_ copy: KeptCopy, at now: Timestamp) -> Bool {
-        if let age, now.rawValue &- copy.keptAt.rawValue >= age { return true }
-        return numbers.contains(copy.number)
     }
 
     private func write(

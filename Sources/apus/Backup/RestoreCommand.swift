@@ -1,5 +1,6 @@
 internal import ApusArguments
 internal import ApusClient
+internal import ApusClusterBackup
 internal import ApusPrimitives
 
 /// `apus restore`: writes what `apus backup` copied into a cluster.
@@ -61,29 +62,22 @@ struct RestoreCommand: ClusterCommand {
                 BackupListing.write(manifest, session)
                 return .success
             }
-            let backup = try choice.select(from: manifest, note: session.note)
-            if !onlyChecks {
-                // Reading the backup may take long, so a wrong cluster is refused first.
-                _ = try await RestoreMarker.find(
-                    for: backup.renamingTopic(to: choice.newName), scope: choice.scope,
-                    in: session.cluster)
-            }
-            let plan = try RestorePlan(
-                backup, in: directory, scope: choice.scope, newName: choice.newName,
-                now: session.cluster.clock.wall())
+            let plan = try await choice.plan(
+                from: manifest, in: directory, checksCluster: !onlyChecks, session.forBackups)
             warnOfExpiredRecords(plan, session)
-            for secret in backup.settings.secrets {
+            for secret in plan.backup.settings.secrets {
                 session.note("the backup does not have \(secret); set it again after a restore")
             }
-            let code =
-                onlyChecks
-                ? .success : try await RestoreRun(plan, keepsExpired: keepsExpired, session).run()
+            let restore = RestoreRun(plan, keepsExpired: keepsExpired, session.forBackups) {
+                _ = session.say($0)
+            }
+            let isComplete = onlyChecks ? true : try await restore.run()
             write(plan, session)
-            return code
+            return isComplete ? .success : .failed
         }
     }
 
-    private func warnOfExpiredRecords(_ plan: RestorePlan, _ session: ClusterSession) {
+    private func warnOfExpiredRecords(_ plan: BackupRestorePlan, _ session: ClusterSession) {
         let outcome =
             keepsExpired
             ? "it gets retention.ms=-1"
@@ -95,7 +89,7 @@ struct RestoreCommand: ClusterCommand {
         }
     }
 
-    private func write(_ plan: RestorePlan, _ session: ClusterSession) {
+    private func write(_ plan: BackupRestorePlan, _ session: ClusterSession) {
         let (topics, records) = (plan.backup.userTopics.count, plan.counts.values.reduce(0, +))
         let expired = plan.expired.values.reduce(0, +)
         guard session.usesJSON else {

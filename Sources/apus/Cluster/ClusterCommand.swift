@@ -17,6 +17,10 @@ protocol ClusterCommand {
     func run(_ session: ClusterSession) async throws -> ExitCode
 }
 
+extension ClusterCommand {
+    static var ignoredSettings: KeyValuePairs<String, String?> { [:] }
+}
+
 /// Commands under one word.
 struct CommandFamily {
     let word: String

@@ -1,9 +1,10 @@
+internal import ApusAdministration
 internal import ApusClient
 internal import ApusPrimitives
 internal import ApusSchemaClient
 
 /// What a command that speaks to a cluster works with. Used by one task.
-final class ClusterSession {
+final class ClusterSession: AdminSession {
     let cluster: Cluster
     let shell: Shell
     let usesJSON: Bool

@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
@@ -32,18 +33,14 @@ struct GroupResetOffsets: ClusterCommand {
             Option("--share"), Option("--execute"), .groupOperand,
         ]
 
-    private let group: String
-    /// nil for all partitions that have an offset.
-    private let selections: [PartitionSelection]?
-    private let target: ResetTarget
+    private let reset: GroupReset
     private let executes: Bool
-    private let wantsShareGroup: Bool
+    private var group: String { reset.group }
 
     init(_ options: Options) throws(UsageError) {
-        group = try options.operand("GROUP")
-        target = try ResetTarget(options)
+        let group = try options.operand("GROUP")
+        let target = try ResetTarget(options)
         executes = options.has("--execute")
-        wantsShareGroup = options.has("--share")
         var selections: [PartitionSelection] = []
         for text in options.texts("--topic") {
             guard let selection = PartitionSelection(text) else {
@@ -54,25 +51,19 @@ struct GroupResetOffsets: ClusterCommand {
         guard selections.isEmpty == options.has("--all-topics") else {
             throw UsageError(reason: "of what? Either --topic TOPIC[:PARTITIONS] or --all-topics")
         }
-        self.selections = selections.isEmpty ? nil : selections
+        reset = GroupReset(
+            group: group, selections: selections.isEmpty ? nil : selections, target: target,
+            wantsShareGroup: options.has("--share"))
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let kind = try await kindOfEmptyGroup(session.admin)
-        // A group of a kind that cannot be described counts as missing, and may have offsets.
-        let committed = try await session.admin.offsets(ofGroup: group, kind)
-        let partitions = try await partitions(session, committed)
-        if partitions.isEmpty {
-            throw ClientError.invalid(
-                "group \"\(group)\" has no offsets; name the topics with --topic")
-        }
-        let plan = try await plan(session, partitions, committed)
+        let (plan, isShareGroup) = try await reset.plan(session)
         var code = plan.failures.reduce(ExitCode.success) { $0.combined(with: session.say($1)) }
         if plan.steps.contains(where: { $0.new == nil }) { code = code.combined(with: .failed) }
         var stored: Set<TopicPartition> = []
         if executes, plan.failures.isEmpty {
             stored = try await store(
-                plan, asShare: kind == .share || wantsShareGroup, session, &code)
+                plan, asShare: isShareGroup, session, &code)
         }
         write(plan, stored: stored, session)
         return code
@@ -94,78 +85,6 @@ struct GroupResetOffsets: ClusterCommand {
             code = code.combined(with: session.say(error))
         }
         return Set(offsets.keys).subtracting(failures.keys)
-    }
-
-    /// Members would go on from where they are, and commit over what is stored here.
-    ///
-    /// - Returns: nil if the group does not exist.
-    private func kindOfEmptyGroup(_ admin: Admin) async throws -> GroupDescription.Kind? {
-        switch try await admin.describe(groups: [group])[group] {
-        case .success(let group)? where !group.members.isEmpty:
-            throw ClientError.invalid(
-                "group \"\(group.id)\" has \(group.members.count.counted("member")) (state "
-                    + "\(group.state)); stop its consumers, then try again")
-        case .success(let group)? where wantsShareGroup && group.kind != .share:
-            throw ClientError.invalid(
-                "group \"\(group.id)\" is a consumer group; leave out --share, or use another name")
-        case .success(let group)?: return group.kind
-        // One that does not exist gets its first offsets.
-        case .failure(.missing)?, nil: return nil
-        case .failure(let error)?: throw error
-        }
-    }
-
-    private func partitions(
-        _ session: ClusterSession, _ committed: [TopicPartition: CommittedOffset]
-    ) async throws -> [TopicPartition] {
-        let names = Set(selections?.map(\.topic) ?? committed.keys.map(\.topic)).sorted()
-        let metadata = try await session.cluster.describe(topics: names, by: session.deadline)
-        guard let selections else {
-            let existing = try Set(names.flatMap { try self.existing(of: $0, metadata) })
-            return committed.keys.filter { existing.contains($0) }.sorted()
-        }
-        var partitions: Set<TopicPartition> = []
-        for selection in selections {
-            partitions.formUnion(try selection.of(try metadata.topic(selection.topic)))
-        }
-        return partitions.sorted()
-    }
-
-    /// None of a topic that is gone, which keeps nobody from the others; throws for one that cannot
-    /// be told of.
-    private func existing(
-        of topic: String, _ metadata: ClusterMetadata
-    ) throws -> [TopicPartition] {
-        do {
-            return try metadata.topic(topic).partitions.map {
-                TopicPartition(topic: topic, partition: $0.index)
-            }
-        } catch ClientError.missing {
-            return []
-        }
-    }
-
-    private func plan(
-        _ session: ClusterSession, _ partitions: [TopicPartition],
-        _ committed: [TopicPartition: CommittedOffset]
-    ) async throws -> ResetPlan {
-        let admin = session.admin
-        // At once: what has no leader takes all the time there is.
-        async let starts = admin.offsets(of: partitions, at: .earliest)
-        async let ends = admin.offsets(of: partitions, at: .latest)
-        var found: ResetPlan.Places?
-        if let time { found = try await admin.offsets(of: partitions, at: .time(time)) }
-        return ResetPlan(
-            partitions, to: target, committed: committed, starts: try await starts,
-            ends: try await ends, found: found)
-    }
-
-    private var time: Timestamp? {
-        switch target {
-        case .time(let time): time
-        case .ago(let length): Timestamp(PosixClock().wall().rawValue - length)
-        case .earliest, .latest, .offset, .shift: nil
-        }
     }
 
     private func write(

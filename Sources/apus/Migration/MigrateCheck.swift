@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
@@ -74,5 +75,11 @@ struct MigrateCheck: ClusterCommand {
                 }
             }
         }
+    }
+}
+
+extension NodeFile {
+    init(_ path: String, _ shell: Shell) throws(UsageError) {
+        self.init(try shell.text(ofFile: path), at: path, shell.javaOptions, shell.files)
     }
 }

@@ -1,6 +1,6 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
-internal import ApusHealth
 internal import ApusPrimitives
 
 /// `apus cluster`: a cluster at a glance, and whether it is healthy.
@@ -85,69 +85,5 @@ struct ClusterStatus: ClusterCommand {
         object.add("balancer", each: health.balancer) { output.writeJSON($0) }
         object.add("warnings", each: health.warnings) { output.writeJSON($0) }
         object.end()
-    }
-}
-
-/// What a cluster says about itself at one moment, as far as this user may see it.
-private struct ClusterHealth {
-    let metadata: ClusterMetadata
-    let brokers: [BrokerDescription]
-    /// What the balancer does or waits for. That is not a matter of health.
-    let balancer: [String]
-    private let directories: [LogDirectoryUse]
-    private let findings: [Finding]
-
-    /// A sentence each, with the next step.
-    var problems: [String] { findings.filter { $0.severity == .problem }.map(\.sentence) }
-    var warnings: [String] { findings.filter { $0.severity == .warning }.map(\.sentence) }
-
-    init(_ session: ClusterSession) async throws {
-        metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
-        brokers = try await session.admin.brokers()
-        var facts = ClusterFacts()
-        facts.hasController = try await session.admin.hasController()
-        if facts.hasController, let quorum = try? await session.admin.quorum() {
-            facts.voters = quorum.voters.map(\.facts)
-            facts.observers = quorum.observers.map(\.facts)
-        }
-        balancer = facts.hasController ? (try? await session.admin.balancerStatus()) ?? [] : []
-        // A broker that does not respond uses up the time, and whoever is asked after it would get the blame.
-        let (reports, failures) = try await session.admin.storageReports()
-        directories = reports.flatMap(\.directories)
-        for report in reports { facts.addDirectories(report.response, of: report.broker) }
-        facts.unreachable = failures.filter(\.isUnreachable).map { ("A broker", $0.description) }
-        let clocks = facts.unreachable.isEmpty ? try await session.admin.clocks() : []
-        facts.clocks = clocks.map { ($0.broker, $0.milliseconds) }
-        // Without a controller the metadata may name leaders that have been replaced.
-        if facts.unreachable.isEmpty, facts.hasController {
-            facts.unloaded = try await session.admin.unloadedCoordinators(in: metadata)
-            facts.groupTroubles = await session.admin.groupTroubles()
-        }
-        facts.fencedBrokers = brokers.filter(\.isFenced).map(\.id)
-        for topic in metadata.topics {
-            for partition in topic.partitions {
-                facts.addPartition(
-                    of: topic.name, hasLeader: partition.leader != nil,
-                    replicas: partition.replicas.count, inSync: partition.inSync.count)
-            }
-        }
-        findings = facts.findings
-    }
-
-    var partitionCount: Int { metadata.topics.reduce(0) { $0 + $1.partitions.count } }
-
-    /// What a broker's replicas take, and what is free in its fullest log directory.
-    func bytes(of broker: BrokerID) -> (size: Int64?, free: Int64?) {
-        let own = directories.filter { $0.broker == broker }
-        if own.isEmpty { return (nil, nil) }
-        return (own.flatMap(\.sizes.values).total { $0 }, own.compactMap(\.freeBytes).min())
-    }
-}
-
-extension QuorumDescription.Replica {
-    fileprivate var facts: ClusterFacts.QuorumMember {
-        ClusterFacts.QuorumMember(
-            id, hasFetched: end != nil, sinceFetch: sinceFetch, unrecordedAddress: unrecordedAddress
-        )
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 
 /// `apus partition`: where partitions lie, and who leads them.

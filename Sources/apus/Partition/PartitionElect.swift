@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
@@ -135,5 +136,13 @@ struct PartitionElect: ClusterCommand {
         object.add("lastEpoch", replica.end.map { Int64($0.lastEpoch.rawValue) })
         object.add("endOffset", replica.end?.offset.rawValue)
         object.end(line: false)
+    }
+}
+
+extension UncleanElectionPlan.Replica {
+    fileprivate var text: String {
+        guard let end else { return "\(broker): \(isLive ? "unknown" : "down")" }
+        return "\(broker): \(end.offset)"
+            + (end.lastEpoch == .none ? "" : " (epoch \(end.lastEpoch))")
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusBalancing
 internal import ApusClient
@@ -114,7 +115,7 @@ struct PartitionReassign: ClusterCommand {
             if !plan.steps.isEmpty {
                 session.note("waiting for the moves to end, to remove the throttle")
             }
-            if try await throttle.waitForMoves() {
+            if try await throttle.waitForMoves(until: { session.shell.stop.isMade }) {
                 if try await throttle.release() { session.note("the throttle is removed") }
                 return code
             }
@@ -133,28 +134,9 @@ struct PartitionReassign: ClusterCommand {
     ) async throws -> ReassignmentPlan {
         switch change {
         case .cancel, .none:
-            let meant = Set(partitions)
-            let moves = try await session.admin.reassignments().filter {
-                meant.contains($0.partition)
-            }
-            let cancels = bytesPerSecond == nil
-            let steps = moves.map { move in
-                let original = move.replicas.filter { !move.adding.contains($0) }
-                let target = move.replicas.filter { !move.removing.contains($0) }
-                return ReassignmentPlan.Step(
-                    partition: move.partition, current: cancels ? move.replicas : original,
-                    target: cancels ? original : target)
-            }
-            return ReassignmentPlan(steps, cancels: cancels)
+            return try await .inProgress(for: partitions, cancels: bytesPerSecond == nil, session)
         case .file(let path):
-            let targets = try ReassignmentFile.read(path, session.shell.files)
-            try await session.admin.brokers().map(\.id).check(Set(targets.values.joined()))
-            let current = try await session.targetReplicas().replicas
-            let steps = try targets.map { id, target in
-                guard let current = current[id] else { throw ClientError.missing(.partition(id)) }
-                return ReassignmentPlan.Step(partition: id, current: current, target: target)
-            }
-            return ReassignmentPlan(steps)
+            return try await .toward(ReassignmentFile.read(path, session.shell.files), session)
         case .wish(let wish):
             return try ReassignmentPlan(
                 wish, for: partitions, in: try await session.layout(ReplicaSizes(session)))
@@ -169,22 +151,6 @@ struct PartitionReassign: ClusterCommand {
         } catch {
             session.note("could not check for a throttle to remove: \(error)")
         }
-    }
-}
-
-extension [PartitionSelection] {
-    /// The partitions that are meant; all where nothing is named.
-    func partitions(in known: ClusterMetadata) throws -> [TopicPartition] {
-        if isEmpty {
-            return known.topics.flatMap { topic in
-                topic.partitions.map { TopicPartition(topic: topic.name, partition: $0.index) }
-            }
-        }
-        var partitions: Set<TopicPartition> = []
-        for selection in self {
-            partitions.formUnion(try selection.of(try known.topic(selection.topic)))
-        }
-        return partitions.sorted()
     }
 }
 

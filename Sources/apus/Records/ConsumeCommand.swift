@@ -3,7 +3,6 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusSchemas
-internal import Glibc
 
 /// `apus consume`: prints the records of topics, by itself or as a member of a group.
 struct ConsumeCommand: ClusterCommand {
@@ -209,10 +208,7 @@ struct ConsumeCommand: ClusterCommand {
         var names = Set(
             try topics.filter { !patterns.contains($0) }.map { try known.topic($0).name })
         for pattern in patterns {
-            // Safe: fnmatch does not keep the two strings.
-            let found = known.topics.filter {
-                unsafe !$0.isInternal && fnmatch(pattern, $0.name, 0) == 0
-            }
+            let found = known.topics.filter { !$0.isInternal && Glob.matches(pattern, $0.name) }
             if found.isEmpty {
                 throw ClientError.invalid(
                     "no topic matches \(pattern); use a glob pattern, such as 'orders-*'")

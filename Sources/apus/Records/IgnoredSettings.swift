@@ -1,7 +1,3 @@
-extension ClusterCommand {
-    static var ignoredSettings: KeyValuePairs<String, String?> { [:] }
-}
-
 extension ConsumeCommand {
     static var ignoredSettings: KeyValuePairs<String, String?> {
         ["group.id": "--group", "isolation.level": "--committed", "interceptor.classes": nil]

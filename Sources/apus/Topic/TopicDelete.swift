@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives

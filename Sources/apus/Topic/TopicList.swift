@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusPrimitives
@@ -110,10 +111,6 @@ struct TopicList: ClusterCommand {
 }
 
 extension ClusterMetadata.Topic {
-    var partitionIDs: [TopicPartition] {
-        partitions.map { TopicPartition(topic: name, partition: $0.index) }
-    }
-
     /// How many replicas its partitions have; the least, where they differ.
     var replicationFactor: Int { partitions.map(\.replicas.count).min() ?? 0 }
 }

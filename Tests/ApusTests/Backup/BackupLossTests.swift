@@ -5,6 +5,7 @@ internal import ApusRecordFormat
 internal import ApusTestSupport
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("What a backup or a restore could lose unnoticed") struct BackupLossTests {
@@ -86,7 +87,7 @@ internal import Testing
         let backup = try #require(try directory.manifest())
         let topic = try #require(backup.userTopics.first)
         try await source.withCluster { cluster in
-            let session = ClusterSession(cluster: cluster, shell: .inMemory("/"), usesJSON: false)
+            let session = BackupSession(cluster: cluster) { _ in }
             var copier = RecordCopier(backup, directory, transactionWait: 0, session)
             let dayLater = Timestamp(topic.copiedSince.rawValue + 86_400_000)
             #expect(copier.topicsThatMayLackTombstones(at: dayLater).isEmpty)

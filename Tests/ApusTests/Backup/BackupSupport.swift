@@ -8,6 +8,7 @@ internal import Glibc
 internal import Synchronization
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 /// A transactional producer whose every request the test decides, for a cluster of one broker.

@@ -3,7 +3,7 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Testing
 
-@testable internal import apus
+@testable internal import ApusClusterBackup
 
 /// The store is a directory here. The interop suite runs the commands against a real server.
 @Suite("A backup in a bucket") struct BucketBackupTests {
@@ -61,7 +61,7 @@ internal import Testing
         for directory in [
             bucket, try ClusterBackupDirectory(reading: place.path, PosixFileSystem()),
         ] {
-            let plan = try RestorePlan(directory.completeManifest { _ in }, in: directory)
+            let plan = try BackupRestorePlan(directory.completeManifest { _ in }, in: directory)
             #expect(partitions.map { plan.counts[$0] } == [22, 22, 22])
         }
     }
@@ -91,7 +91,7 @@ internal import Testing
         let reader = ClusterBackupDirectory(files: try BucketFiles(store, lock: nil))
         // It moves the short files into new ones.
         _ = try run(count: 1)
-        let plan = try RestorePlan(first, in: reader)
+        let plan = try BackupRestorePlan(first, in: reader)
         #expect(partitions.map { plan.counts[$0] } == [1, 1, 1])
         lease.release()
         #expect(try run(count: 0).files.count == store.entries(under: "records/").count)

@@ -4,6 +4,7 @@ internal import ApusPrimitives
 internal import Foundation
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("apus backup and apus restore, against brokers") struct ClusterBackupTests {
@@ -182,14 +183,14 @@ internal import Testing
         let backup = try #require(try directory.manifest())
         let (partition, end) = (backup.topics[0].partitions[0], Offset(4))
         try await source.withCluster { cluster in
-            let session = ClusterSession(cluster: cluster, shell: .inMemory("/"), usesJSON: false)
+            let session = BackupSession(cluster: cluster) { _ in }
             var copier = RecordCopier(backup, directory, transactionWait: 0, session)
             await #expect(throws: BackupRun.Interference.self) {
                 _ = try await copier.copy(
                     through: LogSamples(ends: [partition: [end, end]], phases: [[:]]))
             }
             try await copier.copy(to: [partition: end])
-            #expect(try RestorePlan(copier.backup, in: directory).counts == [partition: 1])
+            #expect(try BackupRestorePlan(copier.backup, in: directory).counts == [partition: 1])
         }
     }
 

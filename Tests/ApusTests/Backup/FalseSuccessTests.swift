@@ -4,6 +4,7 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("Commands that must not report success and lose data") struct FalseSuccessTests {

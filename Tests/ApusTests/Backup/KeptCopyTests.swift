@@ -3,6 +3,7 @@ internal import ApusClient
 internal import ApusPrimitives
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("A backup keeps what the cluster no longer has, until it is pruned") struct KeptCopyTests {

@@ -5,6 +5,7 @@ internal import ApusTestSupport
 internal import Foundation
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("The manifest of a backup, damaged or from an earlier release") struct ManifestTests {

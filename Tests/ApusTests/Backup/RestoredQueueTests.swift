@@ -8,6 +8,7 @@ internal import ApusWireProtocol
 internal import LogCore
 internal import Testing
 
+@testable internal import ApusClusterBackup
 @testable internal import apus
 
 @Suite("A restore keeps batches, and where groups of both kinds go on") struct RestoredQueueTests {

@@ -3,7 +3,7 @@ internal import ApusRecordFormat
 internal import ApusWireProtocol
 internal import Testing
 
-@testable internal import apus
+@testable internal import ApusClusterBackup
 
 /// Producers, coordinators and logs that take one small step at a time while they are sampled.
 private struct Model {

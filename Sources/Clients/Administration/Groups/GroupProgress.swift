@@ -1,35 +1,35 @@
-internal import ApusClient
-internal import ApusPrimitives
+package import ApusClient
+package import ApusPrimitives
 
 /// How far a group has read, partition by partition.
-struct GroupProgress {
-    struct Entry {
-        let partition: TopicPartition
-        let committed: Offset?
+package struct GroupProgress {
+    package struct Entry {
+        package let partition: TopicPartition
+        package let committed: Offset?
         /// nil where the partition is gone, or its leader did not answer.
-        let end: Offset?
+        package let end: Offset?
         /// Who reads it now: several members in a share group.
-        let members: [GroupMember]
+        package let members: [GroupMember]
         /// nil if it is not known.
-        let lag: Int64?
+        package let lag: Int64?
     }
 
-    let group: GroupDescription
+    package let group: GroupDescription
     /// Partitions with an offset or a reader, in order.
-    let entries: [Entry]
+    package let entries: [Entry]
     /// Members that read nothing.
-    let idle: [GroupMember]
+    package let idle: [GroupMember]
 
     /// Deleted partitions for which the group still has an offset.
     private let gone: Set<TopicPartition>
 
     /// Over all partitions that exist; nil if there is none, or the lag of one is not known.
-    var lag: Int64? {
+    package var lag: Int64? {
         let existing = entries.filter { !gone.contains($0.partition) }
         return existing.isEmpty ? nil : existing.total(\.lag)
     }
 
-    init(
+    package init(
         _ group: GroupDescription, committed: [TopicPartition: CommittedOffset],
         starts: [TopicPartition: Offset], ends: [TopicPartition: Offset], gone: Set<TopicPartition>
     ) {
@@ -61,7 +61,7 @@ struct GroupProgress {
             ?? Offset.count(from: committed?.offset ?? (kind == .share ? nil : start), to: end)
     }
 
-    static func partitions(
+    package static func partitions(
         _ group: GroupDescription, _ committed: [TopicPartition: CommittedOffset]
     ) -> [TopicPartition] {
         Set(committed.keys).union(group.members.flatMap { $0.assignment ?? [] }).sorted()
@@ -70,7 +70,7 @@ struct GroupProgress {
 
 extension Dictionary where Key == TopicPartition, Value == Admin.Outcome<Offset?> {
     /// Without partitions that are gone: an offset of a deleted topic is no failure.
-    var ofExisting: Self {
+    package var ofExisting: Self {
         filter { _, answer in
             if case .failure(.missing) = answer { return false }
             return true

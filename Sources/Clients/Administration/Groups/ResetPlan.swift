@@ -1,16 +1,16 @@
-internal import ApusClient
+package import ApusClient
 internal import ApusPrimitives
 
 /// What resetting a group's offsets comes to, partition by partition.
-struct ResetPlan {
+package struct ResetPlan {
     /// What the leaders answered; nil for a place that does not exist.
     typealias Places = [TopicPartition: Admin.Outcome<Offset?>]
 
     /// In the order of partitions, those of which all is known.
-    private(set) var steps: [OffsetReset] = []
+    package private(set) var steps: [OffsetReset] = []
     /// Why others are not known, each reason once. A plan that has any is not to be executed: the
     /// group would go on from there in some partitions, and in others from where it was.
-    private(set) var failures: [ClientError] = []
+    package private(set) var failures: [ClientError] = []
 
     /// - Parameter found: where the time is that was asked for; nil where none was.
     init(

@@ -1,20 +1,20 @@
 /// One result of `apus migrate check`. Its texts never hold the value of a secret.
-struct MigrationFinding: Equatable {
-    enum Severity: String {
+package struct MigrationFinding: Equatable {
+    package enum Severity: String {
         /// A node would not start, or something that works now would stop working.
         case blocker
         case note
     }
 
-    enum Subject: String {
+    package enum Subject: String {
         case cluster, feature, file, broker, topic, group, partition
     }
 
-    let severity: Severity
-    let subject: Subject
-    let problem: String
+    package let severity: Severity
+    package let subject: Subject
+    package let problem: String
     /// What to do about it.
-    let action: String
+    package let action: String
 
     static func blocker(_ subject: Subject, _ problem: String, _ action: String) -> Self {
         Self(severity: .blocker, subject: subject, problem: problem, action: action)

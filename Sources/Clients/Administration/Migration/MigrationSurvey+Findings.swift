@@ -1,5 +1,5 @@
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusSettings
 internal import ApusWireProtocol
 
@@ -7,13 +7,13 @@ extension MigrationSurvey {
     /// What stands in the way of Apus.
     ///
     /// - Parameter checked: the nodes whose files were read. Of the others only single settings are checked.
-    func findingsForApus(withFilesOf checked: [BrokerID]) -> [MigrationFinding] {
+    package func findingsForApus(withFilesOf checked: [BrokerID]) -> [MigrationFinding] {
         featureFindings + brokerFindings(checked) + topicFindings
             + clientMetricsFindings + restartFindings
     }
 
     /// What stands in the way of Kafka 4.3.
-    var findingsForKafka: [MigrationFinding] {
+    package var findingsForKafka: [MigrationFinding] {
         var findings: [MigrationFinding] = []
         let shares = level(of: SupportedFeatures.shares.name)
         if shares > 1 {

@@ -3,7 +3,7 @@ internal import ApusMetadata
 internal import ApusPrimitives
 
 /// What a running cluster tells that matters for a migration. The findings follow from it without I/O.
-struct MigrationSurvey {
+package struct MigrationSurvey {
     /// A setting that is not at its default.
     struct Given {
         let name: String
@@ -51,7 +51,7 @@ extension MigrationSurvey {
     private static let topicsPerRequest = 200
 
     /// Throws if the cluster cannot be reached at all.
-    init(_ session: ClusterSession) async throws {
+    package init(_ session: any AdminSession) async throws {
         self.init()
         let metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
         features = try await session.admin.features().filter { $0.level > 0 }
@@ -78,7 +78,8 @@ extension MigrationSurvey {
         }
     }
 
-    private mutating func add(_ listed: [ClusterMetadata.Topic], _ session: ClusterSession) async {
+    private mutating func add(_ listed: [ClusterMetadata.Topic], _ session: any AdminSession) async
+    {
         let described = await ask(session) { try await $0.settings(of: listed.map(\.name)) }
         for entry in listed {
             var topic = Topic(name: entry.name)
@@ -98,7 +99,7 @@ extension MigrationSurvey {
         }
     }
 
-    private mutating func settings(of owner: SettingOwner, _ session: ClusterSession) async
+    private mutating func settings(of owner: SettingOwner, _ session: any AdminSession) async
         -> [Given]
     {
         Self.given(await ask(session) { try await $0.settings(of: owner) } ?? [])
@@ -111,7 +112,7 @@ extension MigrationSurvey {
 
     /// Gives each question the whole timeout, and records its failure.
     private mutating func ask<Answer>(
-        _ session: ClusterSession, _ question: (Admin) async throws -> Answer
+        _ session: any AdminSession, _ question: (Admin) async throws -> Answer
     ) async -> Answer? {
         session.restartTimeout()
         do { return try await question(session.admin) } catch {

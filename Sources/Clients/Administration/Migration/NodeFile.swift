@@ -1,30 +1,33 @@
-internal import ApusArguments
 internal import ApusNetworking
-internal import ApusPrimitives
+package import ApusPrimitives
+package import ApusSecurity
 internal import ApusSettings
 
 /// A node's server.properties and the key stores that it names, read with the loader of `brokerd`.
-struct NodeFile {
+package struct NodeFile {
     /// nil if the file has no valid id.
-    let node: BrokerID?
-    private(set) var findings: [MigrationFinding] = []
+    package let node: BrokerID?
+    package private(set) var findings: [MigrationFinding] = []
 
-    init(_ path: String, _ shell: Shell) throws(UsageError) {
-        let (properties, syntax) = PropertiesFile.parse(try shell.text(ofFile: path), name: path)
+    /// - Parameter text: the content of the file at `path`.
+    package init(
+        _ text: String, at path: String, _ javaOptions: JavaOptions, _ files: any FileSystem
+    ) {
+        let (properties, syntax) = PropertiesFile.parse(text, name: path)
         let id = properties.last { ["node.id", "broker.id"].contains($0.key) }
         node = id.flatMap { Int32(ConfigurationText.trim($0.value)) }.map { BrokerID($0) }
-        let logins = ListenerLogins(properties, shell.javaOptions, shell.files)
+        let logins = ListenerLogins(properties, javaOptions, files)
         let located = { (line: String) in line.hasPrefix(path) ? line : "\(path): \(line)" }
         var problems = syntax
         do {
             let (configuration, warnings) = try ConfigurationLoader.load(
                 properties + logins.settings, hostName: PosixProcess.hostName() ?? "localhost",
-                files: shell.files)
+                files: files)
             findings = (logins.problems + warnings).map {
                 .note(
                     .file, located($0), "Apus starts with this warning. Check that it is harmless.")
             }
-            checkKeyStores(of: configuration, path, shell.files)
+            checkKeyStores(of: configuration, path, files)
             if configuration.zooKeeper != nil {
                 let origin = properties.last { $0.key == "zookeeper.connect" }?.origin ?? path
                 findings.append(

@@ -1,15 +1,15 @@
-internal import ApusBalancing
+package import ApusBalancing
 internal import ApusClient
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// How large replicas are, as far as their brokers tell this user.
-struct ReplicaSizes {
+package struct ReplicaSizes {
     let directories: [LogDirectoryUse]
     /// Why some brokers did not tell.
     let failures: [ClientError]
     private var sizes: [TopicPartition: [BrokerID: Int64]] = [:]
 
-    init(_ session: ClusterSession) async throws {
+    package init(_ session: any AdminSession) async throws {
         (directories, failures) = try await session.admin.logDirectories()
         for directory in directories {
             for (partition, size) in directory.sizes {
@@ -24,7 +24,7 @@ struct ReplicaSizes {
     func bytes(of partition: TopicPartition) -> Int64? { sizes[partition]?.values.max() }
 
     /// What the new replicas have copied, and what they have to copy in all; nil if no size is known.
-    func progress(of partition: TopicPartition, on added: [BrokerID]) -> (
+    package func progress(of partition: TopicPartition, on added: [BrokerID]) -> (
         copied: Int64, total: Int64
     )? {
         guard let whole = bytes(of: partition) else { return nil }
@@ -33,10 +33,10 @@ struct ReplicaSizes {
     }
 }
 
-extension ClusterSession {
+extension AdminSession {
     /// The cluster as it will be when the reassignments under way have ended. A broker that is fenced or
     /// cordoned is closed, and one that is not registered is left out.
-    func layout(_ sizes: ReplicaSizes) async throws
+    package func layout(_ sizes: ReplicaSizes) async throws
         -> ClusterLayout
     {
         var brokers: [ClusterLayout.Broker] = []

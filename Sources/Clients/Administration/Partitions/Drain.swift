@@ -1,26 +1,26 @@
 internal import ApusClient
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// Moves the replicas off one broker. `refresh` finds out what is left, and `start` begins the moves that are missing.
-struct Drain {
+package struct Drain {
     /// A broker's metadata may still list the old and the new replicas of a move that has ended. A partition is
     /// not planned again this soon after it was moving, or it would get that many replicas.
     private static let metadataLagMilliseconds: Int64 = 10_000
 
     /// The partitions that still have a replica on the broker.
-    private(set) var held: [TopicPartition] = []
-    private(set) var bytesLeft: Int64 = 0
+    package private(set) var held: [TopicPartition] = []
+    package private(set) var bytesLeft: Int64 = 0
     /// Brokers that are down, and that a move is waiting for.
-    private(set) var absentTargets: [BrokerID] = []
+    package private(set) var absentTargets: [BrokerID] = []
 
     private let broker: BrokerID
     private var plan = ReassignmentPlan([])
     private var lastSeenMoving: [TopicPartition: MonotonicTime] = [:]
 
-    init(of broker: BrokerID) { self.broker = broker }
+    package init(of broker: BrokerID) { self.broker = broker }
 
     /// - Throws: if the replicas do not fit on the other brokers, or a partition has no leader to copy from.
-    mutating func refresh(_ session: ClusterSession) async throws {
+    package mutating func refresh(_ session: any AdminSession) async throws {
         let sizes = try await ReplicaSizes(session)
         let moving = try await session.admin.reassignments().filter { $0.removing.contains(broker) }
         let now = session.cluster.clock.monotonic()
@@ -56,7 +56,7 @@ struct Drain {
 
     /// The metadata leaves out topics that this user may not describe, but the log directories do not.
     private func checkAllAreVisible(
-        _ topics: [ClusterMetadata.Topic], _ sizes: ReplicaSizes, _ session: ClusterSession
+        _ topics: [ClusterMetadata.Topic], _ sizes: ReplicaSizes, _ session: any AdminSession
     ) async throws {
         if let refusal = sizes.failures.first(where: { !$0.isUnreachable }) { throw refusal }
         let stored = sizes.directories.flatMap(\.sizes.keys).map(\.topic.exact)
@@ -72,7 +72,7 @@ struct Drain {
         }
     }
 
-    mutating func start(_ session: ClusterSession) async throws {
+    package mutating func start(_ session: any AdminSession) async throws {
         // Another replication factor means that the metadata was outdated. The next plan gets it right.
         let failures = try await plan.start(session).filter { !$1.isWrongReplicationFactor }
         let now = session.cluster.clock.monotonic()
@@ -87,11 +87,13 @@ struct Drain {
 }
 
 /// Estimates the time that copying still takes, from its average rate since the most bytes were left.
-struct CopyEstimate {
+package struct CopyEstimate {
     private var start: (bytes: Int64, time: MonotonicTime)?
 
+    package init() {}
+
     /// nil until something has been copied.
-    mutating func milliseconds(for bytesLeft: Int64, at now: MonotonicTime) -> Int64? {
+    package mutating func milliseconds(for bytesLeft: Int64, at now: MonotonicTime) -> Int64? {
         guard let start, bytesLeft < start.bytes else {
             if bytesLeft > start?.bytes ?? -1 { start = (bytesLeft, now) }
             return nil

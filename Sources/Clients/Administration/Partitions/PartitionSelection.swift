@@ -1,14 +1,14 @@
-internal import ApusClient
-internal import ApusPrimitives
+package import ApusClient
+package import ApusPrimitives
 
 /// Partitions as a command line names them: `TOPIC`, or `TOPIC:0,2,5-7`.
-struct PartitionSelection: Equatable {
-    let topic: String
+package struct PartitionSelection: Equatable {
+    package let topic: String
     /// nil for all.
-    let partitions: Set<PartitionIndex>?
+    package let partitions: Set<PartitionIndex>?
 
     /// nil where the text is neither. No topic's name has a colon.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         guard let name = parts.first, !name.isEmpty else { return nil }
         topic = String(name)
@@ -37,7 +37,7 @@ struct PartitionSelection: Equatable {
     }
 
     /// The partitions of a topic that are meant; throws where one of them does not exist.
-    func of(_ topic: ClusterMetadata.Topic) throws -> [TopicPartition] {
+    package func of(_ topic: ClusterMetadata.Topic) throws -> [TopicPartition] {
         let all = topic.partitions.map(\.index)
         if let missing = partitions?.subtracting(all).min() {
             throw ClientError.missing(
@@ -46,5 +46,21 @@ struct PartitionSelection: Equatable {
         return all.filter { partitions?.contains($0) ?? true }.map {
             TopicPartition(topic: topic.name, partition: $0)
         }
+    }
+}
+
+extension [PartitionSelection] {
+    /// The partitions that are meant; all where nothing is named.
+    package func partitions(in known: ClusterMetadata) throws -> [TopicPartition] {
+        if isEmpty {
+            return known.topics.flatMap { topic in
+                topic.partitions.map { TopicPartition(topic: topic.name, partition: $0.index) }
+            }
+        }
+        var partitions: Set<TopicPartition> = []
+        for selection in self {
+            partitions.formUnion(try selection.of(try known.topic(selection.topic)))
+        }
+        return partitions.sorted()
     }
 }

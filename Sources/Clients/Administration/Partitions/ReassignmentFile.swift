@@ -1,18 +1,18 @@
-internal import ApusClient
+package import ApusClient
 internal import ApusJSONText
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// A file as `kafka-reassign-partitions.sh` takes it:
 ///
 ///     {"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [1, 2]}]}
 ///
 /// `log_dirs` are passed over where they leave the choice to the broker ("any").
-enum ReassignmentFile {
+package enum ReassignmentFile {
     private static let largest = 1 << 28
     private static let limits = JSONLimits(bytes: largest, values: largest, isLenient: true)
 
     /// Replicas by partition.
-    static func read(
+    package static func read(
         _ path: String, _ files: any FileSystem
     ) throws(ClientError) -> [TopicPartition: [BrokerID]] {
         let content: JSONValue

@@ -1,21 +1,21 @@
-internal import ApusBalancing
-internal import ApusClient
-internal import ApusPrimitives
+package import ApusBalancing
+package import ApusClient
+package import ApusPrimitives
 
 /// Which partitions get other replicas, and which: nothing is done by it.
-struct ReassignmentPlan {
-    struct Step: Equatable {
-        let partition: TopicPartition
-        let current: [BrokerID]
-        let target: [BrokerID]
+package struct ReassignmentPlan {
+    package struct Step: Equatable {
+        package let partition: TopicPartition
+        package let current: [BrokerID]
+        package let target: [BrokerID]
         /// What the new replicas have to copy; nil if the plan does not come from sizes.
-        var bytes: Int64?
+        package var bytes: Int64?
     }
 
     /// In the order of the partitions; none where nothing changes.
-    let steps: [Step]
+    package let steps: [Step]
     /// What is under way is taken back.
-    let cancels: Bool
+    package let cancels: Bool
     /// False if no replication factor is meant to change. The controller then catches a plan from outdated metadata.
     private var mayResize = true
 
@@ -27,19 +27,24 @@ struct ReassignmentPlan {
     }
 
     /// What is wanted of partitions without naming the brokers of each.
-    struct Wish {
+    package struct Wish {
         /// nil for all that are active.
-        var brokers: Set<BrokerID>?
-        var drained: Set<BrokerID> = []
+        package var brokers: Set<BrokerID>?
+        package var drained: Set<BrokerID> = []
         /// nil for as many replicas as there are.
-        var count: Int?
+        package var count: Int?
         /// Replicas, bytes and leaders are to be evened out.
-        var isEven = false
+        package var isEven = false
+
+        package init(brokers: Set<BrokerID>? = nil, drained: Set<BrokerID> = []) {
+            self.brokers = brokers
+            self.drained = drained
+        }
     }
 
     /// - Parameter partitions: those that may move. The others count towards their brokers' load.
     /// - Throws: if there are not enough brokers with room.
-    init(
+    package init(
         _ wish: Wish, for partitions: [TopicPartition], in layout: ClusterLayout
     ) throws(ClientError) {
         var layout = layout
@@ -86,11 +91,40 @@ struct ReassignmentPlan {
         mayResize = wish.count != nil
     }
 
+    /// The reassignments in progress for these partitions, or with `cancels` the way back from them.
+    package static func inProgress(
+        for partitions: [TopicPartition], cancels: Bool, _ session: any AdminSession
+    ) async throws -> ReassignmentPlan {
+        let meant = Set(partitions)
+        let moves = try await session.admin.reassignments().filter { meant.contains($0.partition) }
+        let steps = moves.map { move in
+            let original = move.replicas.filter { !move.adding.contains($0) }
+            let target = move.replicas.filter { !move.removing.contains($0) }
+            return Step(
+                partition: move.partition, current: cancels ? move.replicas : original,
+                target: cancels ? original : target)
+        }
+        return ReassignmentPlan(steps, cancels: cancels)
+    }
+
+    /// The plan that gives each partition the listed replicas. Throws if a partition or a broker does not exist.
+    package static func toward(
+        _ targets: [TopicPartition: [BrokerID]], _ session: any AdminSession
+    ) async throws -> ReassignmentPlan {
+        try await session.admin.brokers().map(\.id).check(Set(targets.values.joined()))
+        let current = try await session.targetReplicas().replicas
+        let steps = try targets.map { id, target in
+            guard let current = current[id] else { throw ClientError.missing(.partition(id)) }
+            return Step(partition: id, current: current, target: target)
+        }
+        return ReassignmentPlan(steps)
+    }
+
     /// What all new replicas have to copy.
-    var bytes: Int64? { steps.total(\.bytes) }
+    package var bytes: Int64? { steps.total(\.bytes) }
 
     /// Has the cluster begin it. Returns the partitions for which that was refused.
-    func start(_ session: ClusterSession) async throws -> [TopicPartition: ClientError] {
+    package func start(_ session: any AdminSession) async throws -> [TopicPartition: ClientError] {
         try await session.admin.reassign(
             Dictionary(
                 steps.map { ($0.partition, cancels ? nil : $0.target) },
@@ -100,7 +134,7 @@ struct ReassignmentPlan {
 
 extension [BrokerID] {
     /// Throws for one of `named` that is not among these registered brokers.
-    func check(_ named: Set<BrokerID>) throws(ClientError) {
+    fileprivate func check(_ named: Set<BrokerID>) throws(ClientError) {
         guard let unknown = named.subtracting(self).min() else { return }
         throw .invalid("broker \(unknown) is not registered; apus broker list shows all brokers")
     }

@@ -1,12 +1,12 @@
 internal import ApusClient
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// Limits the rate of reassignments with the settings that Kafka's tool uses (KIP-73).
 ///
 /// Each topic lists the replicas that send and those that copy, and each of their brokers has a rate. The settings
 /// outlive the moves, and would then slow down a replica that catches up. So they are removed again: the rates first,
 /// because the lists tell a later run where rates are left. A list that is `*` stays as it is.
-struct ReassignmentThrottle {
+package struct ReassignmentThrottle {
     private static let sides = ["leader", "follower"]
     private static let topicsPerRequest = 200
     private static let pollMilliseconds: Int64 = 250
@@ -21,20 +21,22 @@ struct ReassignmentThrottle {
         }
     }
 
-    private let session: ClusterSession
+    private let session: any AdminSession
     /// Only their entries are removed.
     private var partitions: Set<TopicPartition>
     /// Those that this run gave a rate.
     private var brokers: Set<BrokerID> = []
 
-    init(_ session: ClusterSession, partitions: Set<TopicPartition>) {
+    package init(_ session: any AdminSession, partitions: Set<TopicPartition>) {
         (self.session, self.partitions) = (session, partitions)
     }
 
     /// Also removes what an earlier run has left for these partitions.
-    mutating func include(_ others: [TopicPartition]) { partitions.formUnion(others) }
+    package mutating func include(_ others: [TopicPartition]) { partitions.formUnion(others) }
 
-    mutating func apply(bytesPerSecond: Int64, to steps: [ReassignmentPlan.Step]) async throws {
+    package mutating func apply(bytesPerSecond: Int64, to steps: [ReassignmentPlan.Step])
+        async throws
+    {
         let byTopic = Dictionary(grouping: steps, by: \.partition.topic)
         for (topic, lists) in try await lists(of: byTopic.keys.sorted()) {
             var wanted = lists
@@ -51,20 +53,20 @@ struct ReassignmentThrottle {
         try await setRates(of: brokers, to: bytesPerSecond)
     }
 
-    /// Returns false if the command was interrupted first. `--timeout` starts again, as moves may take hours.
-    func waitForMoves() async throws -> Bool {
+    /// Returns false if `isInterrupted` was true first. The time limit starts again, as moves may take hours.
+    package func waitForMoves(until isInterrupted: () -> Bool) async throws -> Bool {
         while try await session.admin.reassignments().contains(where: {
             partitions.contains($0.partition)
         }) {
             await session.cluster.pause(milliseconds: Self.pollMilliseconds)
             session.restartTimeout()
-            if session.shell.stop.isMade { return false }
+            if isInterrupted() { return false }
         }
         return true
     }
 
     /// Removes what no reassignment needs any more. Returns whether there was anything.
-    func release() async throws -> Bool {
+    package func release() async throws -> Bool {
         let moving = try await session.admin.reassignments()
         let done = partitions.subtracting(moving.map(\.partition))
         var idle = brokers

@@ -1,31 +1,25 @@
-internal import ApusClient
-internal import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusClient
+package import ApusPrimitives
+package import ApusWireProtocol
 
 /// Where the replicas of leaderless partitions end, and which replica an unclean election chooses.
-struct UncleanElectionPlan {
-    struct Replica {
-        let broker: BrokerID
-        let isLive: Bool
+package struct UncleanElectionPlan {
+    package struct Replica {
+        package let broker: BrokerID
+        package let isLive: Bool
         /// nil if the broker is down, or did not report it.
-        let end: ReplicaLogEnd?
-
-        var text: String {
-            guard let end else { return "\(broker): \(isLive ? "unknown" : "down")" }
-            return "\(broker): \(end.offset)"
-                + (end.lastEpoch == .none ? "" : " (epoch \(end.lastEpoch))")
-        }
+        package let end: ReplicaLogEnd?
     }
 
-    private(set) var replicas: [TopicPartition: [Replica]] = [:]
+    package private(set) var replicas: [TopicPartition: [Replica]] = [:]
     /// Partitions without a live replica are left out.
-    private(set) var leaders: [TopicPartition: BrokerID] = [:]
+    package private(set) var leaders: [TopicPartition: BrokerID] = [:]
     /// The leaders that the controller is told. If an end is unknown here, the controller compares the
     /// logs itself.
-    private(set) var namedLeaders: [TopicPartition: BrokerID] = [:]
+    package private(set) var namedLeaders: [TopicPartition: BrokerID] = [:]
 
     /// - Parameter named: the operator's choice.
-    init(
+    package init(
         _ partitions: [TopicPartition: ClusterMetadata.Partition], live: Set<BrokerID>,
         named: BrokerID?, _ admin: Admin
     ) async throws {

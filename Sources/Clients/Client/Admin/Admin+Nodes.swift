@@ -1,6 +1,7 @@
+internal import ApusHealth
 internal import ApusNetworking
 package import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 /// The metadata quorum, as its leader sees it.
 package struct QuorumDescription: Sendable {
@@ -13,6 +14,8 @@ package struct QuorumDescription: Sendable {
     package let observers: [Replica]
     /// What the voters' listeners for each other are called; nil where the cluster does not tell.
     let listener: String?
+    /// What all this was read from.
+    package let response: DescribeQuorumResponse
 
     package struct Replica: Sendable {
         package let id: BrokerID
@@ -44,24 +47,16 @@ package struct BrokerDescription: Sendable {
 }
 
 extension Admin {
-    private static let metadataTopic = "__cluster_metadata"
-
     /// Who leads the metadata quorum, and how far each voter and observer is.
     ///
     /// Where there is no leader, that is waited for during the cluster's `patienceMilliseconds` only:
     /// an election takes less.
     package func quorum() async throws -> QuorumDescription {
-        var partition = DescribeQuorumRequest.PartitionData()
-        partition.partitionIndex = 0
-        var topic = DescribeQuorumRequest.TopicData()
-        topic.topicName = Self.metadataTopic
-        topic.partitions = [partition]
-        var request = DescribeQuorumRequest()
-        request.topics = [topic]
+        let request = HealthSurvey.quorum.request
         let patience = cluster.clock.monotonic().adding(
             milliseconds: cluster.configuration.patienceMilliseconds)
         let deadline = deadline
-        return try await cluster.retrying(by: min(deadline, patience)) { [request] in
+        return try await cluster.retrying(by: min(deadline, patience)) {
             try await cluster.askAnyBroker(for: .administration, by: deadline) { connection in
                 let response = try await connection.call(request, by: deadline)
                 do { return try QuorumDescription(response) } catch let error as ClientError
@@ -177,6 +172,7 @@ extension QuorumDescription {
                 sinceFetch: since(state.lastFetchTimestamp),
                 sinceCaughtUp: since(state.lastCaughtUpTimestamp))
         }
+        self.response = response
         self.leader = BrokerID(partition.leaderId)
         listener = response.nodes.compactMap(\.listeners.first?.name).first
         epoch = LeaderEpoch(partition.leaderEpoch)

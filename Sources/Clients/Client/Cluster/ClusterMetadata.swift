@@ -35,6 +35,10 @@ package struct ClusterMetadata: Sendable {
         package let isInternal: Bool
         /// In the order of their numbers.
         package let partitions: [Partition]
+
+        package var partitionIDs: [TopicPartition] {
+            partitions.map { TopicPartition(topic: name, partition: $0.index) }
+        }
     }
 
     package struct Partition: Sendable, Equatable {

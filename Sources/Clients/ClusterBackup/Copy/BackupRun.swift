@@ -13,9 +13,9 @@ internal import ApusWireProtocol
 ///
 /// If the cluster changes in a way that spoils the cut, the next attempt goes on from what was copied.
 /// At the end, `BackupLosses` keeps what the last backup had and this one lacks.
-struct BackupRun {
-    /// What the command line asks for.
-    struct Request {
+package struct BackupRun {
+    /// What the user asks for.
+    package struct Request {
         let topics: TopicChoice
         /// Whether to copy everything again.
         let isFull: Bool
@@ -23,6 +23,13 @@ struct BackupRun {
         let acceptsLoss: Bool
         /// In milliseconds.
         let transactionWait: Int64
+
+        package init(topics: TopicChoice, isFull: Bool, acceptsLoss: Bool, transactionWait: Int64) {
+            self.topics = topics
+            self.isFull = isFull
+            self.acceptsLoss = acceptsLoss
+            self.transactionWait = transactionWait
+        }
 
         /// Whether to go on although records are lost, or a topic is hidden from the user.
         var acceptsPartialLoss: Bool { isFull || acceptsLoss }
@@ -44,7 +51,7 @@ struct BackupRun {
     /// The most offsets that the samples may hold, unless that leaves too few samples.
     private static let sampledOffsets = 4_000_000
 
-    private let session: ClusterSession
+    private let session: BackupSession
     private let directory: ClusterBackupDirectory
     private let request: Request
     private var losses: BackupLosses
@@ -52,8 +59,8 @@ struct BackupRun {
     private var cluster: Cluster { session.cluster }
 
     /// - Returns: the new manifest, and how many bytes were copied.
-    static func run(
-        into directory: ClusterBackupDirectory, _ request: Request, _ session: ClusterSession
+    package static func run(
+        into directory: ClusterBackupDirectory, _ request: Request, _ session: BackupSession
     ) async throws -> (backup: ClusterBackup, copiedBytes: Int) {
         let metadata = try await session.cluster.describe(topics: nil)
         let clusterID = metadata.clusterID ?? ""

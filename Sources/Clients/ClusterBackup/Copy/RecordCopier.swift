@@ -17,7 +17,7 @@ struct RecordCopier {
     private(set) var lostPartitions: Set<TopicPartition> = []
 
     private let directory: ClusterBackupDirectory
-    private let session: ClusterSession
+    private let session: BackupSession
     /// How long to wait for an open transaction, in milliseconds.
     private let transactionWait: Int64
     /// Whether lost records make it copy the partition again. Otherwise they make it throw.
@@ -42,7 +42,7 @@ struct RecordCopier {
 
     init(
         _ backup: ClusterBackup, _ directory: ClusterBackupDirectory, transactionWait: Int64,
-        acceptsLoss: Bool = false, _ session: ClusterSession
+        acceptsLoss: Bool = false, _ session: BackupSession
     ) {
         self.acceptsLoss = acceptsLoss
         self.backup = backup

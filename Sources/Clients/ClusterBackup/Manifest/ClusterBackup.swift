@@ -1,5 +1,5 @@
 internal import ApusClient
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
@@ -27,13 +27,13 @@ struct BackupFailure: Error, CustomStringConvertible {
 /// Group offsets are the records of `__consumer_offsets`, which is stored like any other topic. That is
 /// how offsets that were committed in a transaction stay together with its records. Share groups
 /// have no such offsets, so their start offsets are in the manifest.
-struct ClusterBackup: Sendable {
+package struct ClusterBackup: Sendable {
     static let offsetsTopic = "__consumer_offsets"
 
-    struct Topic: Sendable {
-        var name: String
+    package struct Topic: Sendable {
+        package var name: String
         var id: TopicID
-        var partitionCount: Int32
+        package var partitionCount: Int32
         var replicationFactor: Int16
         /// Those that were set on the topic.
         var settings: [String: String] = [:]
@@ -128,18 +128,18 @@ struct ClusterBackup: Sendable {
     var id = UUID128.zero
     var clusterID: String
     /// Everything that was committed before this time is in the backup.
-    var time = Timestamp.none
+    package var time = Timestamp.none
     /// The number of the next file.
     var nextFile: UInt32 = 0
-    var settings = ClusterSettings()
+    package var settings = ClusterSettings()
     var topics: [Topic] = []
     var partitions: [TopicPartition: Partition] = [:]
     /// Oldest first.
-    var kept: [KeptCopy] = []
+    package var kept: [KeptCopy] = []
     /// The number of the next kept copy. No number is used twice.
     var nextKept: UInt32 = 1
 
-    var userTopics: [Topic] { topics.filter { $0.name != Self.offsetsTopic } }
+    package var userTopics: [Topic] { topics.filter { $0.name != Self.offsetsTopic } }
     /// Without those that only kept copies list.
     var files: [RecordFile] { partitions.values.flatMap(\.files) }
 
@@ -149,7 +149,12 @@ struct ClusterBackup: Sendable {
         return Dictionary(all.map { ($0.number, $0.size) }, uniquingKeysWith: max)
     }
 
-    var byteCount: Int64 { fileSizes.values.reduce(0) { $0 + Int64($1) } }
+    package var byteCount: Int64 { fileSizes.values.reduce(0) { $0 + Int64($1) } }
+
+    /// The size of one topic's files.
+    package func byteCount(of topic: Topic) -> Int64 {
+        topic.partitions.flatMap { self[$0].files }.reduce(0) { $0 + Int64($1.size) }
+    }
 
     /// The backup without kept copies, and with only the wanted topics. The group offsets stay as long
     /// as any topic does.

@@ -3,7 +3,7 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// What a backup keeps of a cluster besides its topics and group offsets.
-struct ClusterSettings: Sendable {
+package struct ClusterSettings: Sendable {
     struct Group: Sendable {
         let id: String
         let settings: [String: String]
@@ -22,7 +22,7 @@ struct ClusterSettings: Sendable {
     var quotas: [Quota] = []
     var acls: [ACL] = []
     /// What the cluster has but does not reveal, in words.
-    var secrets: [String] = []
+    package var secrets: [String] = []
 }
 
 extension ClusterSettings {
@@ -60,12 +60,5 @@ extension ClusterSettings {
         {
             return []
         }
-    }
-}
-
-extension [Setting] {
-    /// By name, without secrets.
-    func values(where isWanted: (Setting) -> Bool) -> [String: String] {
-        Dictionary(filter(isWanted).map { ($0.name, $0.value) }) { $1 }.compactMapValues { $0 }
     }
 }

@@ -1,5 +1,5 @@
 internal import ApusClient
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 ///
 /// Restored records are numbered from 0 without gaps. So a group's new offset is the number of records
 /// before its old one.
-struct RestorePlan: Sendable {
+package struct BackupRestorePlan: Sendable {
     enum Scope {
         /// Into an empty cluster, with its settings, quotas and ACLs.
         case cluster
@@ -16,20 +16,20 @@ struct RestorePlan: Sendable {
     }
 
     /// Its topics have the names that they get.
-    let backup: ClusterBackup
+    package let backup: ClusterBackup
     let scope: Scope
     let directory: ClusterBackupDirectory
     /// How many records each partition gets.
-    private(set) var counts: [TopicPartition: Int64] = [:]
+    package private(set) var counts: [TopicPartition: Int64] = [:]
     /// How many records are older than their topic's `retention.ms`, for the topics that have any.
-    private(set) var expired: [String: Int64] = [:]
+    package private(set) var expired: [String: Int64] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
     /// The new start offsets by share group.
     private(set) var shareStarts: [ExactString: [TopicPartition: Offset]] = [:]
 
     /// The groups of both kinds that get offsets.
-    var groups: [String] { Set(offsets.keys).union(shareStarts.keys).sorted().map(\.text) }
+    package var groups: [String] { Set(offsets.keys).union(shareStarts.keys).sorted().map(\.text) }
 
     /// - Parameters:
     ///   - newName: for the backup's only topic.

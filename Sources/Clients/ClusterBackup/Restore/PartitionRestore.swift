@@ -13,7 +13,7 @@ struct PartitionRestore: Sendable {
     /// The offsets that the partition has now.
     let existing: Range<Offset>
     let producer: ProducerID
-    let plan: RestorePlan
+    let plan: BackupRestorePlan
     let cluster: Cluster
 
     /// As many as a broker remembers of a producer.

@@ -1,47 +1,56 @@
-internal import ApusArguments
+internal import ApusClient
 internal import ApusMetadata
 internal import ApusPrimitives
 
-/// Which part of a backup's directory the command line wants restored, and under which name.
-struct RestoreChoice {
-    static let options =
-        TopicChoice.options + [
-            Option("--kept", "N"), Option("--as", "NAME"), Option("--no-offsets"),
-        ]
-
+/// Which part of a backup's directory is to be restored, and under which name.
+package struct RestoreChoice {
     /// For the only topic.
-    let newName: String?
+    private let newName: String?
     private let topics: TopicChoice
     private let kept: UInt32?
     private let skipsOffsets: Bool
 
     /// Topics that are asked for by name may go into a live cluster. They come with their own settings
     /// and group offsets, and nothing else of the cluster changes.
-    var scope: RestorePlan.Scope { topics.included.isEmpty ? .cluster : .topics }
+    private var scope: BackupRestorePlan.Scope { topics.included.isEmpty ? .cluster : .topics }
 
-    init(_ options: Options) throws(UsageError) {
-        topics = TopicChoice(options)
-        kept = try options.number("--kept", in: 1...UInt32.max)
-        skipsOffsets = options.has("--no-offsets")
-        newName = options.text("--as")
-        guard let newName else { return }
-        guard topics.included.count == 1 else {
-            throw UsageError(reason: "--as needs one --topic")
+    package init(topics: TopicChoice, kept: UInt32?, skipsOffsets: Bool, newName: String?) {
+        self.topics = topics
+        self.kept = kept
+        self.skipsOffsets = skipsOffsets
+        self.newName = newName
+    }
+
+    /// Whether the cluster or a restore uses this name for a topic of its own.
+    package static func isReserved(_ name: String) -> Bool {
+        TopicName.isInternal(name) || name == TopicName.clusterMetadata
+            || RestoreMarker(name) != nil
+    }
+
+    /// Reads and checks the chosen part of a backup.
+    ///
+    /// - Parameter checksCluster: whether to throw if the cluster cannot take it. Otherwise no request is sent.
+    package func plan(
+        from manifest: ClusterBackup, in directory: ClusterBackupDirectory, checksCluster: Bool,
+        _ session: BackupSession
+    ) async throws -> BackupRestorePlan {
+        let backup = try select(from: manifest, note: session.note)
+        if checksCluster {
+            // Reading the backup may take long, so a wrong cluster is refused first.
+            _ = try await RestoreMarker.find(
+                for: backup.renamingTopic(to: newName), scope: scope, in: session.cluster)
         }
-        if let problem = TopicName.problem(with: newName) {
-            throw UsageError(reason: "--as: \(problem)")
-        }
-        if TopicName.isInternal(newName) || newName == TopicName.clusterMetadata
-            || RestoreMarker(newName) != nil
-        {
-            throw UsageError(reason: "--as \(newName): that name is reserved; choose another")
-        }
+        return try BackupRestorePlan(
+            backup, in: directory, scope: scope, newName: newName, now: session.cluster.clock.wall()
+        )
     }
 
     /// The chosen topics, still under their old names.
     ///
     /// - Parameter note: is told which kept copies are used or left out.
-    func select(from manifest: ClusterBackup, note: (String) -> Void) throws -> ClusterBackup {
+    private func select(from manifest: ClusterBackup, note: (String) -> Void) throws
+        -> ClusterBackup
+    {
         let copy = try keptCopy(in: manifest)
         let source = copy?.backup ?? manifest
         try topics.expectMatches(

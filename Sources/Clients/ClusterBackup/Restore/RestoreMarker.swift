@@ -16,7 +16,7 @@ struct RestoreMarker {
 
     /// For a whole backup, its id. For chosen topics, a digest of their names and records, so that a
     /// restore can be continued after a backup that has not changed them.
-    static func id(of backup: ClusterBackup, scope: RestorePlan.Scope) -> UUID128 {
+    static func id(of backup: ClusterBackup, scope: BackupRestorePlan.Scope) -> UUID128 {
         if scope == .cluster { return backup.id }
         var records = backup
         (records.id, records.time) = (.zero, .none)
@@ -33,7 +33,7 @@ struct RestoreMarker {
     /// The marker of an unfinished restore of this backup, or nil if a new restore can begin. Throws
     /// for any other cluster.
     static func find(
-        for backup: ClusterBackup, scope: RestorePlan.Scope, in cluster: Cluster
+        for backup: ClusterBackup, scope: BackupRestorePlan.Scope, in cluster: Cluster
     ) async throws -> RestoreMarker? {
         let names = try await cluster.describe(topics: nil).topics.filter { !$0.isInternal }.map(
             \.name)

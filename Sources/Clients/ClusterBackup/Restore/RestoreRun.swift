@@ -1,4 +1,4 @@
-internal import ApusClient
+package import ApusClient
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
@@ -9,7 +9,7 @@ internal import ApusWireProtocol
 /// 3. Write the records, and then the offsets of groups and share groups.
 /// 4. Apply the real settings. Quotas and ACLs are last, since they could hinder the restore.
 /// 5. Delete the marker, unless the cluster has refused something.
-final class RestoreRun {
+package final class RestoreRun {
     /// What a topic has until all records are restored.
     private static let loadingSettings = [
         "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1",
@@ -22,22 +22,29 @@ final class RestoreRun {
     private static let tiering = "remote.storage.enable"
     private static let parallelPartitions = 8
 
-    private let plan: RestorePlan
+    private let plan: BackupRestorePlan
     /// Whether topics with expired records get unlimited retention.
     private let keepsExpired: Bool
-    private let session: ClusterSession
-    private var code = ExitCode.success
+    private let session: BackupSession
+    private let reportRefusal: (ClientError) -> Void
+    private var wasRefused = false
     private var brokerCount = 1
     private var cluster: Cluster { session.cluster }
     private var admin: Admin { Admin(cluster) }
 
-    init(_ plan: RestorePlan, keepsExpired: Bool, _ session: ClusterSession) {
+    /// - Parameter reportRefusal: is told of each setting, quota, ACL or share offset that the cluster refuses.
+    package init(
+        _ plan: BackupRestorePlan, keepsExpired: Bool, _ session: BackupSession,
+        reportRefusal: @escaping (ClientError) -> Void
+    ) {
         self.keepsExpired = keepsExpired
         self.plan = plan
         self.session = session
+        self.reportRefusal = reportRefusal
     }
 
-    func run() async throws -> ExitCode {
+    /// Returns false if the records are restored, but the cluster has refused something else.
+    package func run() async throws -> Bool {
         brokerCount = max(try await cluster.describe(topics: []).brokers.count, 1)
         if plan.scope == .topics { try await expectIdleGroups() }
         let marker = try await findOrCreateMarker()
@@ -56,18 +63,18 @@ final class RestoreRun {
             session.note("the restore is not finished; run it again to continue")
             throw error
         }
-        if code == .success {
+        if !wasRefused {
             // A request that is sent again after a lost connection finds it deleted.
             try await reportingRefusal {
                 do { try await admin.delete(topic: marker.topic) } catch ClientError.missing {}
             }
         }
-        if code != .success {
+        if wasRefused {
             session.note(
                 "the records are restored, but the cluster refused the above; run the "
                     + "restore again, or accept that with apus topic delete \(marker.topic)")
         }
-        return code
+        return !wasRefused
     }
 
     /// A cluster accepts offsets from outside only for a group without members.
@@ -300,7 +307,8 @@ final class RestoreRun {
 
     private func reportingRefusal(_ change: () async throws -> Void) async throws {
         do { try await change() } catch ClientError.refused(let refusal) {
-            code = code.combined(with: session.say(ClientError.refused(refusal)))
+            reportRefusal(.refused(refusal))
+            wasRefused = true
         }
     }
 }

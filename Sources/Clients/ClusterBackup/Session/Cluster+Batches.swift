@@ -144,22 +144,6 @@ extension Cluster {
     ) async throws -> [TopicPartition: Offset] {
         try await Admin(self).offsets(of: partitions, at: query).mapValues { try $0.get() ?? .zero }
     }
-
-    /// Repeats `attempt` within the time limit while its error is retriable, or a topic that was just
-    /// created is not known everywhere.
-    nonisolated func untilSettled<Value>(_ attempt: () async throws -> Value) async throws -> Value
-    {
-        let deadline = deadline
-        while true {
-            do { return try await attempt() } catch let error as ClientError {
-                guard error.isMissing || error.code?.isRetriable == true,
-                    clock.monotonic() < deadline
-                else { throw error }
-            }
-            try Task.checkCancellation()
-            await pause(milliseconds: 50)
-        }
-    }
 }
 
 extension ClientError {
@@ -167,13 +151,6 @@ extension ClientError {
     static func refusal(_ code: Int16, of subject: String, reason: String? = nil) -> ClientError? {
         code == 0 ? nil : .refused(Refusal(subject, code: code, reason: reason))
     }
-
-    /// The error code of a refusal.
-    var code: ErrorCode? {
-        if case .refused(let refusal) = self { ErrorCode(rawValue: refusal.code) } else { nil }
-    }
-
-    var isMissing: Bool { if case .missing = self { true } else { false } }
 }
 
 extension FetchResponse.PartitionData {

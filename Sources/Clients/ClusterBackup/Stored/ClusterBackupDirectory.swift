@@ -11,7 +11,7 @@ internal import ApusRecordFormat
 /// The manifest is stored twice, and the second file is read if the first is damaged or missing.
 /// It is also read if it is newer, because the first may have been put back from an older copy.
 /// Nothing is removed while the two differ, so either one describes a whole backup.
-struct ClusterBackupDirectory: Sendable {
+package struct ClusterBackupDirectory: Sendable {
     static let manifestName = "apus-cluster-backup"
     private static let manifestNames = [manifestName, manifestName + ".copy"]
     private static let manifestLimit = 1 << 30
@@ -140,7 +140,7 @@ struct ClusterBackupDirectory: Sendable {
     }
 
     /// Like `manifest`, but throws if there is none.
-    func completeManifest(note: (String) -> Void) throws -> ClusterBackup {
+    package func completeManifest(note: (String) -> Void) throws -> ClusterBackup {
         guard let backup = try manifest(note: note) else { throw Self.incomplete(path) }
         return backup
     }
