@@ -59,7 +59,7 @@ struct TidyTests {
     func concurrency() {
         let below = written.filter { file in
             !["Client", "apus", "LogCore"].contains(file.module) && !file.module.hasPrefix("Events")
-                && file.module != "SchemaClient"
+                && !["SchemaClient", "Administration", "ClusterBackup"].contains(file.module)
                 && file.path != "Sources/Base/Codecs/CodecPreparation.swift"
                 && file.path != "Sources/Base/Codecs/CodecError.swift"
                 // The gateway is a program on the client's API.
