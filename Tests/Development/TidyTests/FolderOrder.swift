@@ -1,5 +1,3 @@
-import Foundation
-
 /// The order of a module's folders, as the table in its README declares it.
 ///
 /// The first cell of a row names folders as `Name/`, lowest first. A nested folder is part of its parent unless
@@ -43,12 +41,12 @@ struct FolderOrder {
             guard let own = level(of: file) else { continue }
             for (index, line) in file.code.enumerated() {
                 for name in typeNames(in: line) where levels[name] ?? 0 > own {
-                    // A nested type hides one of the same name.
-                    if file.code.contains(where: {
-                        declaredType($0.trimmingCharacters(in: .whitespaces)) == name[...]
-                    }) {
-                        continue
+                    // A file's own nested or private type hides one of the same name.
+                    let forms = ["struct", "class", "enum", "typealias"].map { "\($0) \(name)" }
+                    let isOwn = file.code.contains { line in
+                        forms.contains { contains($0, in: line) }
                     }
+                    if isOwn { continue }
                     found.append(file.at(index, "\(name) is in a higher folder"))
                 }
             }

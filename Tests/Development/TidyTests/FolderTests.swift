@@ -90,6 +90,7 @@ struct FolderTests {
         let files = [
             SourceFile(path: "Sources/M/Low/Inner/A.swift", text: "typealias A = (B, x.C)"),
             SourceFile(path: "Sources/M/Low/B.swift", text: "typealias B = (A, C)"),
+            SourceFile(path: "Sources/M/Low/Own.swift", text: "private enum C {}\nlet c: C"),
             SourceFile(path: "Sources/M/C.swift", text: "@frozen indirect enum C { case b(B) }"),
         ]
         #expect(
