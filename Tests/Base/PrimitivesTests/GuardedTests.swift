@@ -12,6 +12,9 @@ struct GuardedTests {
         }
         func lockOrderBroken(_ message: String) { messages.append(message) }
         func wait(until isOver: @escaping () -> Bool) { messages.append("waits: \(!isOver())") }
+        #if APUS_SABOTAGE
+        func hasSabotage(_ name: StaticString) -> Bool { false }
+        #endif
     }
     private struct Failure: Error {}
 
