@@ -39,6 +39,13 @@ struct ModelTests {
         #expect(round.trace.contains { $0.hasPrefix("the accident") })
     }
 
+    @Test("a restore may have the evicted records that retention has removed since the last upload")
+    func retentionAfterUpload() throws {
+        let round = StoreArchiveRound(seed: 45)
+        try round.run(operations: 0)
+        #expect(round.trace.contains("the operator wants the replaced records back"))
+    }
+
     /// Open transactions and producers that a start forgot, or remembered too long, after
     /// retention and cleaning.
     @Test("seeds that found a difference find none", arguments: [555, 9735] as [UInt64])

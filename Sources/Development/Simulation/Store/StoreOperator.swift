@@ -6,7 +6,7 @@ internal import LogCore
 ///
 /// Afterwards the store runs past all delays of deletion, and everything is read from it and from a restore.
 /// Only the records of a lost piece that no disk had may be missing, and only if an error or a result has
-/// named them.
+/// named them. A restore may bring back only what retention has removed since the last upload.
 final class StoreOperator {
     private enum Accident: Equatable {
         case lostDisk, olderDisk, emptiedBucket, deletedTopic, drill
@@ -33,6 +33,10 @@ final class StoreOperator {
     private var named: [(partition: String, offsets: Range<Int64>)] = []
     /// The store has taken over an archive that had more.
     private var hasReplaced = false
+    private var isBeforeAccident = true
+    private var isRestored = false
+    /// What the partition with a retention had at the last upload before the accident.
+    private var uploaded: [String: [LogRecord]] = [:]
 
     private var objects: FlakyObjects { round.objects }
     private var settings: ArchiveSettings { round.settings(isEvicting: true) }
@@ -51,6 +55,7 @@ final class StoreOperator {
         if accident == .deletedTopic || random.chance(2) { try passDelays() }
         let before = try StoreContents(round.opened())
         round.trace.append("the accident: \(accident)")
+        isBeforeAccident = false
         switch accident {
         case .lostDisk: try start(on: DiskState())
         case .olderDisk: try start(on: olderDisk)
@@ -96,9 +101,18 @@ final class StoreOperator {
                 }
             }
             try store.cursor(named: "d").commit(partitions[0].endOffset, in: partitions[0])
-            try store.runHousekeeping()
-            try archive()
+            try runHousekeepingAndArchive()
         }
+    }
+
+    /// Retention removes evicted records after an upload, so the archive has them until the next one.
+    private func runHousekeepingAndArchive() throws {
+        try round.opened().runHousekeeping()
+        if isBeforeAccident {
+            let partition = try round.opened().topic("trimmed").partition(0)
+            uploaded[partition.name] = try partition.allRecords()
+        }
+        try archive()
     }
 
     /// Uploads, and attends to the status.
@@ -113,8 +127,7 @@ final class StoreOperator {
     private func passDelays() throws {
         for _ in 0..<4 {
             round.clock.advance(milliseconds: StoreArchiveRound.delay)
-            try round.opened().runHousekeeping()
-            try archive()
+            try runHousekeepingAndArchive()
         }
     }
 
@@ -242,7 +255,7 @@ final class StoreOperator {
             from: settings, to: "/store", options: options, world: round.world(disk))
         note(summary.losses)
         round.hasLostCommits = summary.losses.contains { $0.topic.hasPrefix("__") }
-        hasReplaced = false
+        (hasReplaced, isRestored) = (false, true)
         try start(on: disk.state)
     }
 
@@ -264,7 +277,8 @@ final class StoreOperator {
                     (old.records + new.records.filter { $0.offset >= end }).last { $0.key == key }
                 }.filter { $0.value != nil }
             } else {
-                let added = new.records.filter { $0.offset < end && !old.records.contains($0) }
+                let allowed = isRestored ? uploaded[name] ?? old.records : old.records
+                let added = new.records.filter { $0.offset < end && !allowed.contains($0) }
                 try require(added.isEmpty, "\(name) has gained \(added.map(\.offset))")
             }
             let start = old.settings.retentionBytes == nil ? 0 : new.offsets.lowerBound
