@@ -277,8 +277,13 @@ package final class StoreArchiveRound: @unchecked Sendable {
         try open()
     }
 
+    /// The disk asks about its changes in another order in each run, so their numbers decide.
     private func afterPowerLoss(_ disk: SimulatedDisk) -> DiskState {
-        disk.state.afterPowerLoss { _ in random.chance(2) ? .kept : .lost }
+        let salt = random.next()
+        return disk.state.afterPowerLoss { change in
+            var coin = SeededRandom(seed: salt &+ UInt64(change.number))
+            return coin.chance(2) ? .kept : .lost
+        }
     }
 
     private func restore() throws {
