@@ -100,9 +100,8 @@ struct TidyTests {
         "a node's state is owned through LoopBound or Guarded, and never merely claimed to be safe")
     func ownership() {
         let modules: Set = [
-            "Console", "Coordination", "GroupsAndTransactions", "Metadata", "Metrics",
-            "Connections",
-            "AccessControl", "Patterns", "Replication",
+            "Console", "Health", "Coordination", "GroupsAndTransactions", "Metadata", "Metrics",
+            "Connections", "AccessControl", "Patterns", "Replication",
             "Requests", "Server", "Daemon", "Settings", "ZooKeeper",
         ]
         #expect(modules.isSubset(of: SourceTree.modules))
