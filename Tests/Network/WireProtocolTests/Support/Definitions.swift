@@ -5,7 +5,7 @@ internal import ApusWiregen
 
 /// The checked-in definitions and generated code of this checkout.
 enum Checkout {
-    /// The package's folder: four parts above this file.
+    /// The package's folder.
     static let root = repositoryRoot
     static let wireProtocol = root + "/Sources/Network/WireProtocol"
 
