@@ -53,24 +53,23 @@ extension RaceScript {
         let active = try field.activeController()
         let other = field.others(than: active)[0]
 
-        // The controller's loop is held in an append, and its node is cut off.
-        let turn = hold(active) { next, _ in next.rank == .log }
-        field.caller(other).send(CreateTopicsRequest("first", partitions: 1), version: 5)
+        // The quorum's loop is held in the middle of a turn, and its node is cut off.
+        let loop = field.node(active).loops.last
+        let turn = hold(active) { _, _ in loop?.isCurrent == true }
         try wait(for: turn)
         scene.isolate(field.node(active), milliseconds: 4500)
 
-        // The request waits for the loop, for longer than a leader may go without fetches.
+        // The turn lasts longer than a leader may go without fetches. It ends by passing the request on,
+        // so the next turn decides before it runs its timers.
         let request = CreateTopicsRequest(Self.topic, partitions: 1)
         let creation = send(request, version: 5, over: field.caller(active))
         try scene.pass(milliseconds: 4000)
         turn.release()
+        try scene.pass(milliseconds: 1000)
 
-        // The next controller's records are committed at the offsets that the request had.
-        try wait(until: "the next controller creates the first topic") {
-            field.node(active).image?.topic(named: "first") != nil
-        }
-        let last = CreateTopicsRequest("last", partitions: 8)
-        _ = try call(last, version: 5, over: field.caller(other))
+        // The next controller commits other records at the offsets that the decision had.
+        let filler = CreateTopicsRequest("other", partitions: 8)
+        _ = try call(filler, version: 5, over: field.caller(other))
         try require(response(to: creation).topics.first?.errorCode == 0, "the request succeeds")
         try field.settle()
         try check(partition(at: active) != nil, otherwise: "an acknowledged topic does not exist")
@@ -79,16 +78,18 @@ extension RaceScript {
     /// The response to an AlterPartition reaches the leader after the metadata, and after its next proposal.
     private func lateProposalResponse() throws {
         try createTopic(replicas: [[1, 2, 3]])
-        mute(2, at: 1)
-        mute(3, at: 1)
-        try produce(over: field.caller(1), acks: 1)
-        try wait(until: "the followers leave the ISR") { inSync(at: 1) == [1] }
+        // One at a time, because a leader that loses all followers at once hands its partition over.
+        for follower in [2, 3] {
+            mute(follower, at: 1)
+            try produce(over: field.caller(1), acks: 1)
+            try wait(until: "node \(follower) leaves the ISR") { !inSync(at: 1).contains(follower) }
+        }
         let followers = try connect(to: 1, onLoop: 1)
         let (leader, proposing) = (field.node(1), 0)
 
         // Node 2 catches up. Loop 0 hands the proposal to the quorum's loop, and stalls before the response.
         leader.stall(loop: leader.loopCount - 1)
-        _ = try call(FetchRequest(by: 2, partitions: [0], from: 1), version: 12, over: followers)
+        _ = try call(FetchRequest(by: 2, partitions: [0], from: 2), version: 12, over: followers)
         try scene.pass(milliseconds: 10)
         leader.repair()
         leader.stall(loop: proposing)
@@ -96,7 +97,7 @@ extension RaceScript {
         try scene.pass(milliseconds: 50)
 
         // Node 3 catches up and is proposed. Only then does the response arrive.
-        _ = try call(FetchRequest(by: 3, partitions: [0], from: 1), version: 12, over: followers)
+        _ = try call(FetchRequest(by: 3, partitions: [0], from: 2), version: 12, over: followers)
         leader.repair()
         try scene.pass(milliseconds: 500)
         try check(inSync(at: 1) == [1, 2, 3], otherwise: "the proposal of node 3 is dropped")
@@ -126,7 +127,8 @@ extension RaceScript {
     private func releaseAfterReopening() throws {
         try createTopic(replicas: [[1]])
         let topic = try joinShareGroup()
-        let (old, new) = (try connect(to: 1, onLoop: 0), try connect(to: 1, onLoop: 1))
+        // Loop 0 must not be held, because it reads the share state for each new session.
+        let (old, new) = (try connect(to: 1, onLoop: 1), try connect(to: 1, onLoop: 0))
         let opening = ShareFetchRequest(opening: topic)
         _ = try call(opening, version: 1, over: old)
         try produce(over: old, acks: 1)
@@ -141,7 +143,7 @@ extension RaceScript {
         let fetched = try call(opening, version: 1, over: new).responses.flatMap(\.partitions)
         try require(
             fetched.flatMap(\.acquiredRecords).map(\.firstOffset) == [0],
-            "the new session acquires the record, not \(fetched)")
+            "the new session acquires the record")
         ending.release()
         try require(response(to: closing).errorCode == 0, "the old session is closed")
 

@@ -33,7 +33,7 @@ final class RaceScript {
 
     init(sabotage: Sabotage) throws {
         let settings = [
-            "replica.lag.time.max.ms=2000", "offsets.topic.num.partitions=1",
+            "offsets.topic.num.partitions=1",
             "share.coordinator.state.topic.num.partitions=1",
         ]
         let scene = try ClusterScene(
