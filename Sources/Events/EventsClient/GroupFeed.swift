@@ -29,9 +29,10 @@ struct GroupFeed: WorkFeed {
     private let state: Watched<State>
 
     static nonisolated(nonsending) func lend(
-        on topics: [String], as name: String, instance: String?, _ session: Session,
+        _ request: WorkRequest, _ session: Session,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
+        let (topics, name, instance) = (request.topics, request.name, request.instance)
         let state = Watched(
             State(id: try await TransactionID(for: name, instance: instance, session)))
         defer { state.value.id.release() }
@@ -50,7 +51,7 @@ struct GroupFeed: WorkFeed {
         try await translating {
             try await session.kafka.consume(
                 .topics(topics), key: codec, value: codec, group: name, settings: settings,
-                hooks: hooks(state)
+                hooks: hooks(state, session.runtime)
             ) { records in
                 let feed = GroupFeed(
                     records: records, session: session, name: name, instance: instance, state: state
@@ -60,12 +61,12 @@ struct GroupFeed: WorkFeed {
         }
     }
 
-    private static func hooks(_ state: Watched<State>) -> ConsumerHooks {
+    private static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
         let giveUp: ConsumerHooks.Rebalance = { _ in
             state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
             // The member must not join again before its round has ended: the round would commit in the
             // new generation. A new task, because the wait must not be cancelled.
-            _ = try? await Task { try await state.wait { $0.isHeld ? nil : () } }.value
+            _ = try? await runtime.task { try await state.wait { $0.isHeld ? nil : () } }.value
         }
         return ConsumerHooks(
             assigned: { _ in
@@ -74,10 +75,11 @@ struct GroupFeed: WorkFeed {
             dataLost: { loss in state.update { $0.failure = EventLogError(loss) } })
     }
 
-    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
+    nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
         // With a time limit, because positions pass markers without waking anybody.
         let batch = try await translating {
-            try await records.nextBatch(within: waits ? .milliseconds(100) : .zero, limit: 1000)
+            try await records.nextBatch(
+                within: .milliseconds(min(milliseconds ?? 100, 100)), limit: 1000)
         }
         // While the loop holds records, no new assignment begins. So they are of this epoch, or the
         // partitions have been lost.
@@ -100,8 +102,8 @@ struct GroupFeed: WorkFeed {
         records.consumer.resume(before.subtracting(places).map(KafkaPartition.init))
     }
 
-    func ends(of places: [Place]) async throws -> [Place: Int64] {
-        try await session.ends(of: places)
+    func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
+        try await session.ends(of: places, waitsForTransactions: includingOpen)
     }
 
     func hold(epoch: Int) -> Bool {
@@ -142,7 +144,7 @@ struct GroupFeed: WorkFeed {
         guard [.unavailable, .fenced, .failed].contains(error.kind), refusals < Self.refusalLimit
         else { throw error }
         session.kafka.report(.transactionAborted, "\(name) reads its records again: \(error)")
-        try await Task.sleep(for: .milliseconds(100 * max(refusals, 1)))
+        try await session.runtime.sleep(milliseconds: 100 * Int64(max(refusals, 1)))
         // Completes the transaction, so that the group's offsets can be read without waiting for its
         // timeout. An id is also fenced by that timeout; the group fences a member that was replaced.
         let id = state.value.id

@@ -7,7 +7,11 @@ package import LogCore
 
 extension Kafka {
     /// This client's cluster as an `EventLog`, which uses the client's settings and ends with it.
-    public var log: EventLog { EventLog(KafkaBackend(.success(self))) }
+    public var log: EventLog { log(in: .system) }
+
+    package func log(in runtime: EventRuntime) -> EventLog {
+        EventLog(KafkaBackend(.success(self), runtime: runtime))
+    }
 }
 
 /// An `EventLog` on a client: a name is a consumer group.
@@ -15,15 +19,19 @@ package struct KafkaBackend: EventBackend {
     private let client: Result<Kafka, EventLogError>
     /// A node, which would stop if nothing referred to it.
     private let owner: (any Sendable)?
+    package let runtime: EventRuntime
 
     /// - Parameter client: or the error that every call throws.
-    package init(_ client: Result<Kafka, EventLogError>, owner: (any Sendable)? = nil) {
-        (self.client, self.owner) = (client, owner)
+    package init(
+        _ client: Result<Kafka, EventLogError>, owner: (any Sendable)? = nil,
+        runtime: EventRuntime = .system
+    ) {
+        (self.client, self.owner, self.runtime) = (client, owner, runtime)
     }
 
     package var store: LogStore? { nil }
 
-    var session: Session { get throws { try Session(try client.get()) } }
+    var session: Session { get throws { try Session(try client.get(), runtime) } }
 
     package func reportStall(_ message: String) { try? client.get().report(.stalled, message) }
 
@@ -44,7 +52,9 @@ package struct KafkaBackend: EventBackend {
         if isState { settings["segment.bytes"] = "\(64 << 20)" }
         let session = try session
         let deadline =
-            ContinuousClock.now + min(session.kafka.settings.operationTimeout, .seconds(3600))
+            runtime.now.adding(
+                milliseconds: min(session.kafka.settings.operationTimeout, .seconds(3600))
+                    .wholeMilliseconds)
         while true {
             do {
                 try await session.kafka.admin.createTopic(
@@ -53,32 +63,79 @@ package struct KafkaBackend: EventBackend {
             } catch let error as KafkaError {
                 if error.kind == .topicExists { break }
                 // Nodes that start together may not all have joined yet.
-                guard error.code == ErrorCode.invalidReplicationFactor.rawValue, .now < deadline
+                guard error.code == ErrorCode.invalidReplicationFactor.rawValue,
+                    runtime.now < deadline
                 else {
                     throw EventLogError.translating(error)
                 }
-                try await Task.sleep(for: .milliseconds(200))
+                try await runtime.sleep(milliseconds: 200)
             }
         }
         session.noteExisting(topic)
     }
 
-    package func deletesRecords(_ topic: String) async throws -> Bool {
-        let settings: [String: String]
+    /// nil if the program may not read settings, or the broker does not know a new topic yet.
+    private func settings(of topic: String) async throws -> [String: String]? {
         do {
-            settings = try await translating {
-                try await session.kafka.admin.settings(ofTopic: topic)
-            }
+            return try await translating { try await session.kafka.admin.settings(ofTopic: topic) }
         } catch let error as EventLogError where [.denied, .unknownTopic].contains(error.kind) {
-            // The program may not read settings, or this broker does not know the new topic yet.
-            return false
+            return nil
         }
+    }
+
+    package func recordLimit(of topic: String) async throws -> RecordLimit? {
+        let compresses = try session.kafka.settings.producer.compression != .none
+        return try await settings(of: topic)?["max.message.bytes"].flatMap { Int($0) }.map {
+            RecordLimit(bytes: $0, isAfterCompression: compresses)
+        }
+    }
+
+    package func deletesRecords(_ topic: String) async throws -> Bool {
+        guard let settings = try await settings(of: topic) else { return false }
         return settings["cleanup.policy", default: "compact"] != "compact"
             && ["retention.ms", "retention.bytes"].contains { settings[$0, default: "-1"] != "-1" }
     }
 
     package func describe(_ topic: String) async throws -> TopicFacts {
         try await session.describe(topic)
+    }
+
+    package func describe(_ topics: [String]) async throws -> [TopicFacts] {
+        let session = try session
+        do {
+            return try await translating { try await session.kafka.describe(topics: topics) }.map {
+                TopicFacts(id: $0.id ?? "", partitions: $0.partitions.count)
+            }
+        } catch let error as EventLogError where error.kind == .unknownTopic {
+            // One at a time, which waits for a broker that does not know a new topic yet.
+            var facts: [TopicFacts] = []
+            for topic in topics { facts.append(try await session.describe(topic)) }
+            return facts
+        }
+    }
+
+    package func grow(_ topic: String, to partitions: Int) async throws {
+        let kafka = try session.kafka
+        do {
+            try await kafka.admin.increasePartitions(of: topic, to: Int32(clamping: partitions))
+        } catch let error as KafkaError {
+            // The topic has that many partitions already.
+            if error.code == ErrorCode.invalidPartitions.rawValue { return }
+            throw EventLogError.translating(error)
+        }
+    }
+
+    package func trim(before offsets: [Place: Int64]) async throws {
+        let all = Dictionary(offsets.map { (KafkaPartition($0), $1) }) { $1 }
+        try await translating { try await session.kafka.deleteRecords(before: all) }
+    }
+
+    package func partition(of key: RecordBytes, among count: Int) -> Int? {
+        try? client.get().partition(of: key.bytes, among: count)
+    }
+
+    package func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool {
+        false
     }
 
     package func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64] {
@@ -152,9 +209,9 @@ package struct KafkaBackend: EventBackend {
     }
 
     package nonisolated(nonsending) func work(
-        on topics: [String], as name: String, instance: String?,
+        _ request: WorkRequest,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
-        try await GroupFeed.lend(on: topics, as: name, instance: instance, try session, body)
+        try await GroupFeed.lend(request, try session, body)
     }
 }

@@ -10,7 +10,7 @@ struct Session: Sendable {
     /// Bound: the topics that the program writes to, and `TransactionID.limit` ids for each name.
     struct Memory: Sendable {
         /// Stands for the instance's name if the program gives none.
-        let randomName = "\(UUID128.random(PosixRandom()))"
+        let randomName: String
         var existing: Set<String> = []
         /// The topics that this client's transactions have written to.
         var transacted: Set<String> = []
@@ -20,11 +20,16 @@ struct Session: Sendable {
     }
 
     let kafka: Kafka
+    let runtime: EventRuntime
     let memory: Watched<Memory>
 
-    init(_ kafka: Kafka) throws {
-        self.kafka = kafka
-        do { memory = try kafka.attachment { Watched(Memory()) } } catch {
+    init(_ kafka: Kafka, _ runtime: EventRuntime) throws {
+        (self.kafka, self.runtime) = (kafka, runtime)
+        do {
+            memory = try kafka.attachment {
+                Watched(Memory(randomName: "\(UUID128.random(runtime.world.random))"))
+            }
+        } catch {
             throw EventLogError.translating(error)
         }
     }
@@ -50,7 +55,7 @@ struct Session: Sendable {
                 // Another broker than the one that listed a new topic may not know it yet.
                 attemptsLeft -= 1
                 if attemptsLeft > 0 {
-                    try await Task.sleep(for: .milliseconds(100))
+                    try await runtime.sleep(milliseconds: 100)
                     continue
                 }
                 memory.update { _ = $0.existing.remove(topic) }
@@ -86,7 +91,8 @@ struct Session: Sendable {
             !waitsForTransactions && !transacted.contains($0.topic)
         }
         var ends: [Place: Int64] = [:]
-        for (isStable, places) in groups {
+        for isStable in [true, false] {
+            guard let places = groups[isStable] else { continue }
             let found = try await translating {
                 try await kafka.ends(of: places.map(KafkaPartition.init), isStable: isStable)
             }
@@ -106,15 +112,15 @@ struct Session: Sendable {
         and more: @escaping @Sendable (KafkaTransaction) async throws -> Void
     ) async throws -> [Place: Int64] {
         try Task.checkCancellation()
-        let writing = Task { try await write(output, as: id, and: more) }
+        let writing = runtime.task { try await write(output, as: id, and: more) }
         let limit = Watched<Task<Void, any Error>?>(nil)
         defer { limit.value?.cancel() }
         return try await withTaskCancellationHandler {
             try await writing.value
         } onCancel: {
             limit.update {
-                $0 = Task {
-                    try await Task.sleep(for: .seconds(5))
+                $0 = runtime.task {
+                    try await runtime.sleep(milliseconds: 5000)
                     writing.cancel()
                 }
             }
@@ -139,7 +145,7 @@ struct Session: Sendable {
             try await more(transaction)
         }
         var ends: [Place: Int64] = [:]
-        for (place, delivery) in last {
+        for (place, delivery) in last.sorted(by: { $0.key < $1.key }) {
             ends[place] = (try? await delivery.receipt())?.offset.map { $0 + 1 }
         }
         return ends

@@ -24,6 +24,7 @@ package final class DiskQueue: Sendable {
         var head = 0
         /// Calls that wait for something slower than the disk.
         var blocked = 0
+        var isInline = false
 
         /// How many more jobs may run now.
         func room(width: Int) -> Int { width + min(blocked, 64) - (threadCount - idle.count) }
@@ -59,6 +60,9 @@ package final class DiskQueue: Sendable {
     /// - Parameter width: how many jobs run at once; 1 at least.
     package init(width: Int) { self.width = min(max(width, 1), 1 << 20) }
 
+    /// From now on each job runs on the thread that submits it, as a simulation needs.
+    func runInline() { state.withLock { $0.isInline = true } }
+
     /// Runs `body` on one of the threads. It is not cut short when the task is cancelled.
     package func run<Success: Sendable>(
         _ body: @escaping @Sendable () throws -> Success
@@ -83,10 +87,12 @@ package final class DiskQueue: Sendable {
     func narrow() { state.withLock { $0.blocked -= 1 } }
 
     private func submit(_ job: @escaping Job) {
-        let thread = state.withLock { state in
+        let (isInline, thread) = state.withLock { state -> (Bool, DispatchQueue?) in
+            if state.isInline { return (true, nil) }
             state.waiting.append(job)
-            return state.idleThread(width: width)
+            return (false, state.idleThread(width: width))
         }
+        if isInline { return job()() }
         if let thread { thread.async { self.work(on: thread) } }
     }
 

@@ -55,6 +55,9 @@ public struct LogRecord: Sendable {
         headers.first { $0.name.exact == name.exact }?.value
     }
 
+    /// Costs less than `headers`.
+    package var hasHeaders: Bool { Int(headersStart) < content.count }
+
     /// About what its key, value and headers take.
     package var sizeInBytes: Int { content.count }
 
@@ -78,7 +81,7 @@ public struct LogRecord: Sendable {
     }
 
     /// - Parameter stored: a record as it lies in a batch, from the first byte of its key on.
-    init(
+    package init(
         fromKeyOn stored: Bytes, keyCount: Int, partition: Int, offset: Int64, timestamp: Int64
     ) throws(DecodeError) {
         var reader = ByteReader(stored)
@@ -95,7 +98,7 @@ public struct LogRecord: Sendable {
     }
 
     /// The same record in memory of its own.
-    func detached() -> LogRecord { LogRecord(self, content: content.detached) }
+    package func detached() -> LogRecord { LogRecord(self, content: content.detached) }
 
     private init(_ other: LogRecord, content: Bytes) {
         (partition, offset, timestamp) = (other.partition, other.offset, other.timestamp)

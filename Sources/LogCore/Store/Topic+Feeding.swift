@@ -37,4 +37,10 @@ extension LogPartition {
 extension LogStore {
     /// Hands a reader's warning to `Options.onMessage`.
     package func warn(_ message: String) { world.log(.warn, message) }
+
+    /// Makes the async calls do their work on the caller's thread, so that a simulation decides its order.
+    package func runAsyncCallsInline() {
+        disk.runInline()
+        committing.runInline()
+    }
 }

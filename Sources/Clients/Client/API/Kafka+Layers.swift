@@ -25,6 +25,35 @@ extension Kafka {
         }
     }
 
+    /// Describes the topics with one request. Throws `unknownTopic` if one is missing.
+    package func describe(topics: [String]) async throws -> [KafkaAdmin.TopicInfo] {
+        do {
+            let known = try await cluster.describe(topics: topics)
+            return try topics.map { KafkaAdmin.TopicInfo(try known.topic($0)) }
+        } catch {
+            throw KafkaError.wrapping(error)
+        }
+    }
+
+    package func deleteRecords(before offsets: [KafkaPartition: Int64]) async throws {
+        do {
+            let wanted = Dictionary(offsets.map { ($0.base, Offset(rawValue: $1)) }) { $1 }
+            let results = try await Admin(cluster).deleteRecords(before: wanted)
+            for partition in wanted.keys.sorted() { _ = try results[partition]?.get() }
+        } catch {
+            throw KafkaError.wrapping(error)
+        }
+    }
+
+    /// The partition that this client's producers give a key; nil if the key alone does not decide.
+    package func partition(of key: Bytes, among count: Int) -> Int? {
+        switch settings.producer.partitioner.rule {
+        case .murmur2: key.partition(among: count)
+        case .crc32 where !key.isEmpty: Int(key.crc32) % count
+        default: nil
+        }
+    }
+
     /// Keeps this client's producers from creating the topic again once it has been deleted.
     package func neverCreate(_ topic: String) {
         cluster.neverCreated.withLock { _ = $0.insert(topic) }

@@ -1,3 +1,4 @@
+package import ApusPrimitives
 package import LogCore
 
 /// What an `EventLog` needs from a store or a cluster. It moves bytes; types, tables, retries and
@@ -7,10 +8,21 @@ package import LogCore
 package protocol EventBackend: Sendable {
     /// The store, if it is one. A job then reads its state in place.
     var store: LogStore? { get }
+    var runtime: EventRuntime { get }
 
     /// Creates the topic unless it exists.
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws
     func describe(_ topic: String) async throws -> TopicFacts
+    /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
+    func describe(_ topics: [String]) async throws -> [TopicFacts]
+    /// Adds partitions, unless the topic has that many.
+    func grow(_ topic: String, to partitions: Int) async throws
+    /// Deletes the records before these offsets.
+    func trim(before offsets: [Place: Int64]) async throws
+    /// nil if it cannot be found out.
+    func recordLimit(of topic: String) async throws -> RecordLimit?
+    /// The partition that an append gives a key; nil if the key alone does not decide.
+    func partition(of key: RecordBytes, among count: Int) -> Int?
     /// Whether the topic is known to delete records by age or size.
     func deletesRecords(_ topic: String) async throws -> Bool
 
@@ -19,6 +31,9 @@ package protocol EventBackend: Sendable {
     /// The name's stored position in each partition that has one.
     func positions(of name: String, in topic: String) async throws -> [Int: Int64]
     func setPositions(of name: String, in topic: String, to offsets: [Int64]) async throws
+
+    /// Whether the name's position in one of these partitions was committed together with state.
+    func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool
 
     /// Returns when the records are durable.
     func append(_ output: EventOutput) async throws
@@ -33,11 +48,43 @@ package protocol EventBackend: Sendable {
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws
 
-    /// Lends a feed of the partitions that this instance gets of `topics`.
+    /// Lends a feed of the partitions that this instance gets of the request's topics.
     nonisolated(nonsending) func work(
-        on topics: [String], as name: String, instance: String?,
+        _ request: WorkRequest,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws
+}
+
+/// The largest batch that a topic takes.
+package struct RecordLimit: Sendable {
+    package let bytes: Int
+    /// Whether the limit counts compressed bytes, so that a larger record may fit.
+    package let isAfterCompression: Bool
+
+    package init(bytes: Int, isAfterCompression: Bool) {
+        (self.bytes, self.isAfterCompression) = (bytes, isAfterCompression)
+    }
+}
+
+/// What a `WorkFeed` reads, and under which name.
+package struct WorkRequest: Sendable {
+    /// Gives each partition of a job's state one owner: instances of different shapes never work at the
+    /// same time. The feed delivers nothing until those of other shapes have stopped.
+    package struct StateClaim: Sendable {
+        package let stateTopic: String
+        /// Equal for instances that may share the job's partitions.
+        package let shape: Bytes
+        /// Throws if this instance could never follow running instances of the given shape.
+        package let admit: @Sendable (Bytes) throws -> Void
+        /// Gets the reason when the instance begins to wait for others, and nil when that ends.
+        package let onWait: @Sendable (String?) -> Void
+    }
+
+    package let topics: [String]
+    package let name: String
+    package let instance: String?
+    /// nil without state.
+    package var claim: StateClaim?
 }
 
 /// What a `RecordFeed` reads.
@@ -78,14 +125,18 @@ package protocol RecordFeed: Sendable {
 package protocol WorkFeed: Sendable {
     /// Delivers what has arrived.
     ///
-    /// - Parameter waits: whether to wait for a record first. The wait may end without one.
-    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival
+    /// - Parameter milliseconds: how long to wait for a record first; nil for no limit. The wait may
+    ///   end earlier without one.
+    nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival
 
     /// Delivers nothing from these partitions, and goes on with all others.
     func pause(only places: Set<Place>)
 
-    /// Where readers stop now.
-    func ends(of places: [Place]) async throws -> [Place: Int64]
+    /// Where readers stop now, in partitions of any topic.
+    ///
+    /// - Parameter includingOpen: whether to go past open transactions. A commit returns before its
+    ///   markers are written, so only such an end is after all that has been committed.
+    func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64]
 
     /// Keeps the partitions from moving to another instance until `release`.
     ///

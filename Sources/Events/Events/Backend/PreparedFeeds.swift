@@ -19,11 +19,11 @@ extension EventBackend {
 
     /// Like `work`, with the preparations of each topic's codecs.
     nonisolated(nonsending) func work(
-        on topics: [String], as name: String, instance: String?,
+        _ request: WorkRequest,
         preparing preparations: [(topic: String, step: RecordPreparation)],
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
-        try await work(on: topics, as: name, instance: instance) { feed in
+        try await work(request) { feed in
             if preparations.isEmpty { return try await body(feed) }
             try await body(PreparedWorkFeed(feed: feed, preparations: preparations, backend: self))
         }
@@ -34,16 +34,16 @@ extension EventBackend {
         _ attempt: nonisolated(nonsending) () async throws -> Bool
     ) async throws {
         var backoff = Backoff(100...1000)
-        var nextReport = ContinuousClock.now + .seconds(5)
+        var nextReport = runtime.now.adding(milliseconds: 5000)
         while true {
             do { if try await attempt() { return } } catch {
                 try Task.checkCancellation()
-                if .now >= nextReport {
-                    nextReport = .now + .seconds(30)
+                if runtime.now >= nextReport {
+                    nextReport = runtime.now.adding(milliseconds: 30_000)
                     reportStall("delivery is held up, and keeps trying: \(error)")
                 }
             }
-            try await Task.sleep(for: .milliseconds(backoff.next()))
+            try await runtime.sleep(milliseconds: backoff.next())
         }
     }
 
@@ -85,8 +85,8 @@ private struct PreparedWorkFeed: WorkFeed {
     let preparations: [(topic: String, step: RecordPreparation)]
     let backend: any EventBackend
 
-    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
-        let arrival = try await feed.next(waits: waits)
+    nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
+        let arrival = try await feed.next(within: milliseconds)
         for (place, records) in arrival.records {
             for (topic, step) in preparations where topic == place.topic {
                 try await backend.prepare(records, with: step)
@@ -96,9 +96,12 @@ private struct PreparedWorkFeed: WorkFeed {
     }
 
     func pause(only places: Set<Place>) { feed.pause(only: places) }
-    func ends(of places: [Place]) async throws -> [Place: Int64] { try await feed.ends(of: places) }
     func hold(epoch: Int) -> Bool { feed.hold(epoch: epoch) }
     func release() { feed.release() }
+
+    func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
+        try await feed.ends(of: places, includingOpen: includingOpen)
+    }
 
     func commit(_ output: EventOutput, positions: [Place: Int64]) async throws -> [Place: Int64]? {
         try await feed.commit(output, positions: positions)

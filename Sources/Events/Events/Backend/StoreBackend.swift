@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import LogCore
 
 /// An `EventLog` on a store: a name is a cursor, and every write is synced.
@@ -15,6 +16,7 @@ struct StoreBackend: EventBackend {
     private static let pieceBytes = 1 << 20
 
     let base: LogStore
+    let runtime: EventRuntime
     var store: LogStore? { base }
 
     func reportStall(_ message: String) { base.warn(message) }
@@ -28,12 +30,48 @@ struct StoreBackend: EventBackend {
         }
     }
 
-    func describe(_ name: String) async throws -> TopicFacts {
+    func describe(_ name: String) async throws -> TopicFacts { try await describe([name])[0] }
+
+    func describe(_ names: [String]) async throws -> [TopicFacts] {
         try await base.perform {
-            let topic = try base.programTopic(name)
-            return TopicFacts(id: topic.id, partitions: topic.partitionCount)
+            try names.map(base.programTopic).map {
+                TopicFacts(id: $0.id, partitions: $0.partitionCount)
+            }
         }
     }
+
+    func grow(_ name: String, to partitions: Int) async throws {
+        try await base.perform {
+            let topic = try base.programTopic(name)
+            guard topic.partitionCount < partitions else { return }
+            try topic.addPartitions(upTo: partitions, movingKeys: true)
+        }
+    }
+
+    func trim(before offsets: [Place: Int64]) async throws {
+        try await base.perform {
+            for (place, offset) in offsets.sorted(by: { $0.key < $1.key }) {
+                try base.programTopic(place.topic).partition(place.partition)
+                    .deleteRecords(before: offset)
+            }
+        }
+    }
+
+    func recordLimit(of name: String) async throws -> RecordLimit? {
+        try await base.perform {
+            let settings = try base.programTopic(name).settings
+            return RecordLimit(
+                bytes: settings.maximumBatchBytes, isAfterCompression: settings.compression != .none
+            )
+        }
+    }
+
+    func partition(of key: RecordBytes, among count: Int) -> Int? {
+        key.bytes.partition(among: count)
+    }
+
+    /// A cursor keeps nothing beside its offsets.
+    func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool { false }
 
     func deletesRecords(_ name: String) async throws -> Bool {
         try await base.perform {
@@ -105,10 +143,10 @@ struct StoreBackend: EventBackend {
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws {
         guard case .named(let name, _) = request.start else {
-            return try await body(try await StoreRecordFeed(base, request))
+            return try await body(try await StoreRecordFeed(base, request, runtime))
         }
         try await claiming([request.topic], as: name) {
-            let feed = try await StoreRecordFeed(base, request)
+            let feed = try await StoreRecordFeed(base, request, runtime)
             do { try await body(feed) } catch {
                 try? await feed.commit()
                 throw error
@@ -118,11 +156,11 @@ struct StoreBackend: EventBackend {
     }
 
     nonisolated(nonsending) func work(
-        on topics: [String], as name: String, instance: String?,
+        _ request: WorkRequest,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
-        try await claiming(topics, as: name) {
-            try await body(try await StoreWorkFeed(base, topics, name: name))
+        try await claiming(request.topics, as: request.name) {
+            try await body(try await StoreWorkFeed(base, request, runtime))
         }
     }
 

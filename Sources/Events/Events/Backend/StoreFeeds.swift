@@ -1,3 +1,4 @@
+internal import ApusPrimitives
 internal import LogCore
 internal import Synchronization
 
@@ -8,14 +9,16 @@ final class StoreRecordFeed: RecordFeed {
         var rest: ArraySlice<LogRecord> = []
         var done: [Int: Int64] = [:]
         var committed: [Int: Int64] = [:]
-        var lastCommit = ContinuousClock.now
+        var nextCommit = MonotonicTime(nanoseconds: 0)
     }
 
     private let reader: StoreReader
     private let cursor: Cursor?
+    private let runtime: EventRuntime
     private let state = Mutex(State())
 
-    init(_ store: LogStore, _ request: ReadRequest) async throws {
+    init(_ store: LogStore, _ request: ReadRequest, _ runtime: EventRuntime) async throws {
+        self.runtime = runtime
         (reader, cursor) = try await store.perform {
             var cursor: Cursor?
             let reader = try StoreReader(store, topics: [request.topic], stop: request.stop) {
@@ -36,7 +39,10 @@ final class StoreRecordFeed: RecordFeed {
             return (reader, cursor)
         }
         let starts = positions
-        state.withLock { ($0.done, $0.committed) = (starts, starts) }
+        state.withLock { state in
+            (state.done, state.committed) = (starts, starts)
+            state.nextCommit = runtime.now.adding(milliseconds: 1000)
+        }
     }
 
     var positions: [Int: Int64] {
@@ -50,7 +56,7 @@ final class StoreRecordFeed: RecordFeed {
     nonisolated(nonsending) func next(limit: Int?) async throws -> [LogRecord]? {
         if cursor != nil {
             markDone(positions)
-            if state.withLock({ $0.lastCommit }) < .now - .seconds(1) { try await commit() }
+            if state.withLock({ $0.nextCommit }) < runtime.now { try await commit() }
         }
         try Task.checkCancellation()
         while state.withLock({ $0.rest.isEmpty }) {
@@ -83,7 +89,7 @@ final class StoreRecordFeed: RecordFeed {
         }
         state.withLock { state in
             state.committed.merge(moved, uniquingKeysWith: max)
-            state.lastCommit = .now
+            state.nextCommit = runtime.now.adding(milliseconds: 1000)
         }
     }
 }
@@ -92,34 +98,50 @@ final class StoreRecordFeed: RecordFeed {
 struct StoreWorkFeed: WorkFeed {
     private let reader: StoreReader
     private let cursor: Cursor
+    private let runtime: EventRuntime
 
-    init(_ store: LogStore, _ topics: [String], name: String) async throws {
+    init(_ store: LogStore, _ request: WorkRequest, _ runtime: EventRuntime) async throws {
+        self.runtime = runtime
         (reader, cursor) = try await store.perform {
-            let cursor = try store.cursor(named: name)
-            let reader = try StoreReader(store, topics: topics, stop: .cancelled) {
+            let cursor = try store.cursor(named: request.name)
+            let reader = try StoreReader(store, topics: request.topics, stop: .cancelled) {
                 try cursor.begin(in: $0, at: .earliest)
             }
             return (reader, cursor)
         }
     }
 
-    nonisolated(nonsending) func next(waits: Bool) async throws -> Arrival {
-        let before = waits ? reader.positions : nil
+    nonisolated(nonsending) func next(within milliseconds: Int64?) async throws -> Arrival {
+        let before = milliseconds == 0 ? nil : reader.positions
         var pulled = try await reader.pull()
         if pulled == nil, before == reader.positions {
-            _ = await reader.wait()
+            await wait(atMost: milliseconds)
             pulled = try await reader.pull()
         }
         return Arrival(epoch: 0, positions: reader.positions, records: pulled.map { [$0] } ?? [])
     }
 
+    private func wait(atMost milliseconds: Int64?) async {
+        guard let milliseconds else {
+            _ = await reader.wait()
+            return
+        }
+        await withTaskGroup { group in
+            group.addTask { _ = await reader.wait() }
+            group.addTask { try? await runtime.sleep(milliseconds: milliseconds) }
+            await group.next()
+            group.cancelAll()
+        }
+    }
+
     func pause(only places: Set<Place>) { reader.pause(only: places) }
 
-    func ends(of places: [Place]) async throws -> [Place: Int64] {
+    /// A store's commit returns when readers can see it, so open transactions do not matter.
+    func ends(of places: [Place], includingOpen: Bool) async throws -> [Place: Int64] {
         try await reader.store.perform {
-            try reader.topics.reduce(into: [:]) { ends, topic in
-                for (index, end) in try topic.stableEnds().enumerated() {
-                    ends[Place(topic.name, index)] = end
+            try Set(places.map(\.topic)).sorted().reduce(into: [:]) { ends, name in
+                for (index, end) in try reader.store.programTopic(name).stableEnds().enumerated() {
+                    ends[Place(name, index)] = end
                 }
             }
         }

@@ -57,7 +57,8 @@ extension EventLog {
             ? nil : try await StateLogs(job: name, partitions: partitions, in: self)
         do {
             try await backend.work(
-                on: topics, as: name, instance: instance, preparing: job.preparations
+                WorkRequest(topics: topics, name: name, instance: instance),
+                preparing: job.preparations
             ) { feed in
                 let runner = JobRunner(job, inputs: facts, logs) { [backend] in
                     backend.reportStall($0)

@@ -39,7 +39,7 @@ extension EventLog {
         var result: Success?
         let request = ReadRequest(topic: topic.name, start: start, stop: stop)
         try await backend.read(request, for: topic.codecs) { feed in
-            let progress = ReadProgress(feed)
+            let progress = ReadProgress(feed, backend.runtime)
             defer { progress.end() }
             result = try await body(EventReader(progress: progress, codecs: topic.codecs))
         }
@@ -107,24 +107,6 @@ public struct EventReader<Key, Value>: AsyncSequence, Sendable {
     public func commit() async throws { try await progress.commit() }
 }
 
-/// How many records to take at once for a loop that handles one at a time: as many as it finishes in a
-/// second. Only between takes does a feed commit, give up partitions, or show its group that it is alive.
-private struct Pace {
-    /// From here on the feed's own limit applies.
-    private static let unlimited = 4096
-
-    var began = ContinuousClock.now
-    private var count = 1
-
-    var limit: Int? { count < Self.unlimited ? count : nil }
-
-    mutating func didFinish(_ finished: Int) {
-        if finished == 0 { return }
-        let perSecond = Double(finished) / max((.now - began) / .seconds(1), 1e-6)
-        count = max(Int(min(perSecond, Double(min(8 * count, Self.unlimited)))), 1)
-    }
-}
-
 /// How far a loop has come in the records that its feed has delivered.
 ///
 /// Invariant: `done <= given <= records.count`.
@@ -148,8 +130,12 @@ private struct Pace {
     }
 
     private let state: Mutex<State>
+    private let runtime: EventRuntime
 
-    init(_ feed: any RecordFeed) { state = Mutex(State(feed: feed)) }
+    init(_ feed: any RecordFeed, _ runtime: EventRuntime) {
+        self.runtime = runtime
+        state = Mutex(State(feed: feed))
+    }
 
     @usableFromInline func takeOne() -> LogRecord? {
         state.withLock { state in
@@ -170,12 +156,15 @@ private struct Pace {
     /// Returns false at the stop point.
     @usableFromInline nonisolated(nonsending) func refill(isPaced: Bool) async throws -> Bool {
         let (feed, limit) = try state.withLock { state in
-            state.pace.didFinish(state.records.count)
+            state.pace.didFinish(state.records.count, at: runtime.now)
             (state.records, state.given, state.done) = ([], 0, 0)
             return (try state.requireFeed(), isPaced ? state.pace.limit : nil)
         }
         guard let records = try await feed.next(limit: limit) else { return false }
-        state.withLock { ($0.records, $0.pace.began) = (records, .now) }
+        state.withLock { state in
+            state.records = records
+            state.pace.begin(at: runtime.now)
+        }
         return true
     }
 

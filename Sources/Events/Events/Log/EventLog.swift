@@ -131,7 +131,11 @@ public struct EventLog: Sendable {
 
 extension LogStore {
     /// This store as an `EventLog`.
-    public var log: EventLog { EventLog(StoreBackend(base: self)) }
+    public var log: EventLog { log(in: .system) }
+
+    package func log(in runtime: EventRuntime) -> EventLog {
+        EventLog(StoreBackend(base: self, runtime: runtime))
+    }
 
     /// Each partition's offsets and size, and each cursor's lag in the partitions that it has read.
     public func metrics() async throws -> [LogMetric] {

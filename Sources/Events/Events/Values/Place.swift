@@ -1,10 +1,14 @@
 /// One partition of one topic. Topic names are ASCII.
-package struct Place: Sendable, Hashable {
+package struct Place: Sendable, Hashable, Comparable {
     package let topic: String
     package let partition: Int
 
     package init(_ topic: String, _ partition: Int) {
         (self.topic, self.partition) = (topic, partition)
+    }
+
+    package static func < (left: Place, right: Place) -> Bool {
+        (left.topic, left.partition) < (right.topic, right.partition)
     }
 
     package var labels: [String: String] { ["topic": topic, "partition": "\(partition)"] }

@@ -22,7 +22,7 @@ extension EventLog {
         _ = try await backend.describe(topic.name)
         let preparations = topic.codecs.preparation.map { [(topic: topic.name, step: $0)] } ?? []
         try await backend.work(
-            on: [topic.name], as: try Self.checked(name), instance: instance,
+            WorkRequest(topics: [topic.name], name: try Self.checked(name), instance: instance),
             preparing: preparations
         ) { feed in
             var loop = WorkLoop(feed, Stateless(), until: stop)

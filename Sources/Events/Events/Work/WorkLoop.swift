@@ -51,7 +51,7 @@ struct WorkLoop {
         var waits = waits
         while true {
             feed.pause(only: inbox.fullPlaces)
-            let arrival = try await feed.next(waits: waits)
+            let arrival = try await feed.next(within: waits ? nil : 0)
             waits = false
             if arrival.epoch != inbox.epoch {
                 (inbox, targeted) = (Inbox(epoch: arrival.epoch), [])
@@ -71,7 +71,7 @@ struct WorkLoop {
             guard lacksTargets || (worker.mergesByTime && places.count > 1 && inbox.hasWork) else {
                 return true
             }
-            let ends = try await feed.ends(of: places)
+            let ends = try await feed.ends(of: places, includingOpen: false)
             for (number, place) in places.enumerated() {
                 inbox.lanes[number].end = ends[place] ?? 0
                 if stop.isAtEnd, !targeted.contains(place.topic) {
