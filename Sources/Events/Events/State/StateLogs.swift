@@ -3,9 +3,9 @@ internal import LogCore
 
 /// The local logs from which a job reads its state.
 ///
-/// On a store they are the state topic itself. For a cluster they are copies, a topic for each
-/// partition, in a store of the job's own. A copy holds only committed records, and a checkpoint that is
-/// written after them, so reading on from the checkpoint is right after any crash.
+/// On a store they are the state topic itself. For a cluster they are copies in a `CopyStore`. A copy
+/// holds only committed records, and a checkpoint that is written after them, so reading on from the
+/// checkpoint is right after any crash.
 struct StateLogs: Sendable {
     /// How far a copy has the state topic.
     private struct Checkpoint {
@@ -17,10 +17,12 @@ struct StateLogs: Sendable {
     }
 
     let topic: String
+    /// Empty if the broker has no topic ids.
+    let topicID: String
     private let backend: any EventBackend
-    private let topicID: String
     private let store: LogStore
-    private let temporaryPath: String?
+    /// nil on a store.
+    private let copies: CopyStore?
 
     init(job: String, partitions: Int, in log: EventLog) async throws {
         (topic, backend) = (Self.topic(of: job), log.backend)
@@ -31,7 +33,8 @@ struct StateLogs: Sendable {
             throw EventLogError(
                 .partitionsDiffer,
                 "the inputs of the job \(job) have \(partitions) partitions, and its state \(topic) "
-                    + "has \(facts.partitions); give the job a new name to start again")
+                    + "has \(facts.partitions); to start again, call log.reset(job) or give the job a "
+                    + "new name")
         }
         guard try await !backend.deletesRecords(topic) else {
             throw EventLogError(
@@ -41,18 +44,17 @@ struct StateLogs: Sendable {
         }
         topicID = facts.id
         if let own = backend.store {
-            (store, temporaryPath) = (own, nil)
+            (store, copies) = (own, nil)
             return
         }
-        guard log.stateDirectory != "" else {
-            throw EventLogError(.invalidArgument, "stateDirectory must be a path, or nil")
+        let copies = try await CopyStore(named: job, of: log)
+        (store, self.copies) = (copies.store, copies)
+        // Copies of partitions that have moved to other instances would otherwise stay for ever.
+        try? await store.perform { [self] in
+            for number in copies.partitions where usableCopy(of: number, in: copies) == nil {
+                try copies.discard(number)
+            }
         }
-        let parent = PosixProcess.variable("TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
-        let path =
-            log.stateDirectory.map { "\($0)/\(job)" }
-            ?? "\(parent)/apus-state-\(UUID128.random(PosixRandom()))"
-        temporaryPath = log.stateDirectory == nil ? path : nil
-        do { store = try await LogStore.open(path) } catch { throw EventLogError.wrapping(error) }
     }
 
     static func topic(of job: String) -> String { "\(job)-state" }
@@ -66,19 +68,13 @@ struct StateLogs: Sendable {
                 + "topic; give the job another name")
     }
 
-    private var isCopy: Bool { backend.store == nil }
+    private var now: Int64 { backend.runtime.wallTime }
 
-    func close() async {
-        guard isCopy else { return }
-        // What an unclean close loses is read again from the cluster.
-        try? await store.close()
-        guard let temporaryPath else { return }
-        try? await store.disk.run { PosixFileSystem().removeTree(temporaryPath) }
-    }
+    func close() async { await copies?.close() }
 
     /// A log with all committed state of the partition.
     func load(_ partition: Int) async throws -> LogPartition {
-        guard isCopy else {
+        guard let copies else {
             return try await store.perform {
                 // A topic that a broker has created has no index yet.
                 let topic = try store.topic(topic)
@@ -89,9 +85,9 @@ struct StateLogs: Sendable {
             }
         }
         do {
-            return try await catchUp(partition, keepsCopy: true)
+            return try await catchUp(partition, in: copies, keepsCopy: true)
         } catch let error as EventLogError where error.kind == .offsetOutOfRange {
-            return try await catchUp(partition, keepsCopy: false)
+            return try await catchUp(partition, in: copies, keepsCopy: false)
         }
     }
 
@@ -99,15 +95,20 @@ struct StateLogs: Sendable {
     ///
     /// - Parameter next: the offset after them in the state topic, if it is known.
     func didCommit(_ records: [NewRecord], to log: LogPartition, next: Int64?) async throws {
-        guard isCopy else { return }
+        guard copies != nil else { return }
         try await write(
-            records, next.map { Checkpoint(next: $0, completeAt: LogStore.now) }, to: log)
+            records, next.map { Checkpoint(next: $0, completeAt: now) }, to: log)
     }
 
-    private func catchUp(_ partition: Int, keepsCopy: Bool) async throws -> LogPartition {
-        let began = LogStore.now
-        let (log, checkpoint) = try await store.perform {
-            try open(partition, keepsCopy: keepsCopy)
+    private func catchUp(_ partition: Int, in copies: CopyStore, keepsCopy: Bool) async throws
+        -> LogPartition
+    {
+        let began = now
+        let (log, checkpoint) = try await store.perform { () -> (LogPartition, Checkpoint?) in
+            if keepsCopy, let (log, checkpoint) = usableCopy(of: partition, in: copies) {
+                return (log, checkpoint)
+            }
+            return (try copies.begin(partition), nil)
         }
         let request = ReadRequest(
             topic: topic, start: .state(partition: partition, from: checkpoint?.next), stop: .end)
@@ -126,17 +127,13 @@ struct StateLogs: Sendable {
         return log
     }
 
-    /// Begins a new copy if the old one is of another topic, or may have missed a deletion. Blocks.
-    private func open(_ partition: Int, keepsCopy: Bool) throws -> (LogPartition, Checkpoint?) {
-        let name = "partition-\(partition)"
-        if let log = try? store.topic(name).partition(0) {
-            if keepsCopy, let checkpoint = try? checkpoint(of: log) { return (log, checkpoint) }
-            try store.deleteTopic(name)
+    /// nil if the copy is damaged or of another topic, or may have missed a deletion. Blocks.
+    private func usableCopy(of partition: Int, in copies: CopyStore) -> (LogPartition, Checkpoint)?
+    {
+        guard let log = copies.log(of: partition), let checkpoint = try? checkpoint(of: log) else {
+            return nil
         }
-        var settings = TopicSettings.state
-        // Nobody reads the copy in order, so nobody needs to see its deletions.
-        settings.compaction.deletedKeyRetention = .zero
-        return (try store.createTopic(name, settings: settings).partition(0), nil)
+        return (log, checkpoint)
     }
 
     private func checkpoint(of log: LogPartition) throws -> Checkpoint? {
@@ -145,7 +142,7 @@ struct StateLogs: Sendable {
         let found = Checkpoint(next: try reader.readInt64(), completeAt: try reader.readInt64())
         let isUsable =
             try !topicID.isEmpty && reader.readBytes(count: reader.remaining) == Bytes(topicID)
-            && found.completeAt > LogStore.now - Retention.trustedLag.wholeMilliseconds
+            && found.completeAt > now - Retention.trustedLag.wholeMilliseconds
         return isUsable ? found : nil
     }
 

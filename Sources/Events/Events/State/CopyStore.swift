@@ -1,0 +1,116 @@
+internal import ApusPrimitives
+internal import LogCore
+
+/// The store in which a process keeps its copies of a cluster's state, a topic for each partition. All
+/// of it can be read from the cluster again, so what is damaged is discarded.
+struct CopyStore: Sendable {
+    private static let topicPrefix = "partition-"
+
+    let store: LogStore
+    private let temporary: TemporaryState?
+
+    /// - Parameter name: its directory within the log's `stateDirectory`.
+    init(named name: String, of log: EventLog) async throws {
+        guard log.stateDirectory != "" else {
+            throw EventLogError(.invalidArgument, "stateDirectory must be a path, or nil")
+        }
+        let (path, runtime) = (log.stateDirectory.map { "\($0)/\(name)" }, log.backend.runtime)
+        do {
+            self =
+                runtime.executor == nil
+                ? try await DiskQueue(width: 1).run { try CopyStore(at: path, runtime) }
+                : try CopyStore(at: path, runtime)
+        } catch let error as FileError {
+            throw EventLogError.wrapping(
+                error.isNoSpace
+                    ? LogStoreError.storageFull(path: error.path)
+                    : LogStoreError.io(path: error.path, reason: error.description))
+        } catch LogStoreError.locked(let lockPath) {
+            let cause = LogStoreError.locked(path: lockPath)
+            throw EventLogError(
+                .fenced, "\(cause); give each instance a stateDirectory of its own", cause: cause)
+        } catch {
+            throw EventLogError.wrapping(error)
+        }
+    }
+
+    /// - Parameter path: nil for a temporary directory.
+    private init(at path: String?, _ runtime: EventRuntime) throws {
+        guard let path else {
+            let directory = try TemporaryState(in: TemporaryState.parent(in: runtime), runtime)
+            do { store = try Self.open(directory.path, runtime) } catch {
+                directory.remove()
+                throw error
+            }
+            temporary = directory
+            return
+        }
+        temporary = nil
+        do { store = try Self.open(path, runtime) } catch let error as LogStoreError {
+            guard case .damaged = error, try Self.empty(path, runtime.world.files) else {
+                throw error
+            }
+            store = try Self.open(path, runtime)
+        }
+        for name in store.recovery.findings.filter(\.isDamage).map(\.topic) {
+            // Damage without a topic is in the journal, which has records of all of them.
+            for number in partitions where name.isEmpty || name == Self.topic(of: number) {
+                try discard(number)
+            }
+        }
+    }
+
+    /// The partitions that have a copy.
+    var partitions: [Int] {
+        store.topics().filter { $0.name.hasPrefix(Self.topicPrefix) }
+            .compactMap { Int($0.name.dropFirst(Self.topicPrefix.count)) }
+    }
+
+    func log(of partition: Int) -> LogPartition? {
+        try? store.topic(Self.topic(of: partition)).partition(0)
+    }
+
+    /// Replaces the partition's copy with an empty one. Blocks.
+    func begin(_ partition: Int) throws -> LogPartition {
+        try discard(partition)
+        var settings = TopicSettings.state
+        // Nobody reads the copy in order, so nobody needs to see its deletions.
+        settings.compaction.deletedKeyRetention = .zero
+        return try store.createTopic(Self.topic(of: partition), settings: settings).partition(0)
+    }
+
+    /// Blocks.
+    func discard(_ partition: Int) throws {
+        do { try store.deleteTopic(Self.topic(of: partition)) } catch LogStoreError.unknownTopic {}
+    }
+
+    func close() async {
+        // What an unclean close loses is read again from the cluster.
+        try? await store.close()
+        guard let temporary else { return }
+        try? await store.disk.run { temporary.remove() }
+    }
+
+    private static func topic(of partition: Int) -> String { "\(topicPrefix)\(partition)" }
+
+    private static func open(_ path: String, _ runtime: EventRuntime) throws -> LogStore {
+        guard runtime.executor != nil else { return try LogStore.open(path) }
+        var options = LogStore.Options()
+        options.housekeepingInterval = nil
+        let store = try LogStore.open(path, options: options, world: runtime.world)
+        store.runAsyncCallsInline()
+        return store
+    }
+
+    /// Empties a store that cannot be opened. Returns false if it is in use, or has logs that are not
+    /// copies, or has none that are.
+    private static func empty(_ path: String, _ files: any FileSystem) throws -> Bool {
+        guard let lock = try files.lock(path + "/.lock") else { return false }
+        defer { withExtendedLifetime(lock) {} }
+        let names = try files.list(path).filter { $0 != ".lock" }
+        let logs = try names.filter { try files.attributes("\(path)/\($0)")?.kind == .directory }
+        guard !logs.isEmpty, logs.allSatisfy({ $0.hasPrefix(topicPrefix) }) else { return false }
+        for name in names { files.removeEntry("\(path)/\(name)") }
+        return true
+    }
+}
