@@ -7,16 +7,29 @@ extension Admin {
     private static let lastVersionByName: Int16 = 9
 
     /// All offsets that a group has stored. Empty for a group that does not exist.
+    ///
+    /// - Parameter stable: if given, only these partitions are asked for, and the call waits until no
+    ///   open transaction has an offset for any of them.
     package func committedOffsets(
-        of group: String
+        of group: String, stable: [TopicPartition]? = nil
     ) async throws -> [TopicPartition: CommittedOffset] {
         try await askCoordinator(of: group) { connection, deadline in
             var request = OffsetFetchRequest()
             request.groupId = group
-            request.topics = nil
+            request.requireStable = stable != nil
+            let wanted = stable?.byTopic(\.topic).map { ($0, $1.map(\.partition.rawValue)) }
+            request.topics = wanted?.map { name, indexes in
+                var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+                (topic.name, topic.partitionIndexes) = (name, indexes)
+                return topic
+            }
             var asked = OffsetFetchRequest.OffsetFetchRequestGroup()
             asked.groupId = group
-            asked.topics = nil
+            asked.topics = wanted?.map { name, indexes in
+                var topic = OffsetFetchRequest.OffsetFetchRequestTopics()
+                (topic.name, topic.partitionIndexes) = (name, indexes)
+                return topic
+            }
             request.groups = [asked]
             let response = try await connection.call(
                 request, atMost: Self.lastVersionByName, by: deadline)
@@ -64,6 +77,30 @@ extension Admin {
                 response.topics.flatMap { topic in
                     topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
                 }, of: group)
+        }
+    }
+
+    /// Deletes a group's offsets in topics that none of its members subscribes to.
+    func deleteOffsets(of group: String, in partitions: [TopicPartition]) async throws {
+        var request = OffsetDeleteRequest()
+        request.groupId = group
+        request.topics = partitions.byTopic(\.topic).map { name, partitions in
+            var topic = OffsetDeleteRequest.OffsetDeleteRequestTopic()
+            topic.name = name
+            topic.partitions = partitions.map { partition in
+                var part = OffsetDeleteRequest.OffsetDeleteRequestPartition()
+                part.partitionIndex = partition.partition.rawValue
+                return part
+            }
+            return topic
+        }
+        try await askCoordinator(of: group) { [request] connection, deadline in
+            let response = try await connection.call(request, by: deadline)
+            let gone = [ErrorCode.groupIdNotFound, .unknownTopicOrPartition].map(\.rawValue)
+            let codes = response.topics.flatMap(\.partitions).map(\.errorCode)
+            for code in [response.errorCode] + codes where !gone.contains(code) {
+                if let error = ClientError(group: group, code) { throw error }
+            }
         }
     }
 

@@ -64,6 +64,24 @@ extension Admin {
         }
     }
 
+    /// Removes static members from a group. An instance that is not a member is ignored.
+    func remove(instances: [String], from group: String) async throws {
+        var request = LeaveGroupRequest()
+        request.groupId = group
+        request.members = instances.map { instance in
+            var identity = LeaveGroupRequest.MemberIdentity()
+            identity.groupInstanceId = instance
+            return identity
+        }
+        try await askCoordinator(of: group) { [request] connection, deadline in
+            let response = try await connection.call(request, by: deadline)
+            for code in [response.errorCode] + response.members.map(\.errorCode)
+            where code != ErrorCode.unknownMemberId.rawValue {
+                if let error = ClientError(group: group, code) { throw error }
+            }
+        }
+    }
+
     /// Deletes groups without members, and their offsets.
     package func delete(groups: [String]) async throws -> [ExactString: Outcome<Void>] {
         let deadline = deadline
@@ -167,6 +185,7 @@ extension GroupMember {
         instanceID = member.instanceId
         clientID = member.clientId
         host = member.clientHost
+        topics = member.subscribedTopicNames
         assignment = member.assignment.topicPartitions.flatMap { topic in
             topic.partitions.map {
                 TopicPartition(topic: topic.topicName, partition: PartitionIndex($0))
@@ -180,6 +199,15 @@ extension GroupMember {
         clientID = member.clientId
         host = member.clientHost
         assignment = isConsumer ? Self.assignment(member.memberAssignment) : nil
+        let subscription = isConsumer ? try? Self.subscription(member.memberMetadata) : nil
+        (topics, userData) = (subscription?.topics, subscription?.userData)
+    }
+
+    private static func subscription(_ bytes: Bytes) throws -> ConsumerProtocolSubscription {
+        var reader = ByteReader(bytes)
+        let newest = ConsumerProtocolSubscription.versions.upperBound
+        let version = min(try reader.readInt16(), newest)
+        return try ConsumerProtocolSubscription(from: &reader, version: version)
     }
 
     /// What the group's leader gave the member. Nothing before the first assignment; nil for what

@@ -50,6 +50,11 @@ package struct GroupMember: Sendable {
     package let assignment: [TopicPartition]?
     /// Set for a member of a streams group.
     package var tasks: StreamsTasks?
+    /// The topics that it subscribes to. nil if the coordinator does not say, as while a classic group
+    /// rebalances.
+    package var topics: [String]?
+    /// The user data of its subscription, in a classic group.
+    package var userData: Bytes?
 }
 
 /// The tasks of a member of a streams group, each named as Kafka Streams does: `0_3`.

@@ -1,4 +1,4 @@
-internal import ApusPrimitives
+package import ApusPrimitives
 
 /// How records are read. Each comment names the property in Kafka, if there is one.
 public struct ConsumerSettings: Sendable {
@@ -95,6 +95,9 @@ public struct ConsumerSettings: Sendable {
     /// `nextBatch` also returns, with no records, when a position has moved past markers or aborted
     /// records, or has been looked up.
     package var reportsProgress = false
+
+    /// The user data of a classic member's subscription, except with the sticky assignor.
+    package var userData: Bytes?
 
     /// For `transform`: see `ConsumerMachine+LoopCommits.swift`.
     var commitsInLoop = false

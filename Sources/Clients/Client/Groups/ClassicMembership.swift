@@ -112,7 +112,7 @@ struct ClassicMembership: Membership {
             var offered = JoinGroupRequest.JoinGroupRequestProtocol()
             offered.name = assignor.description
             offered.metadata = ConsumerProtocol.encode(
-                subscription, for: assignor, rack: settings.rack)
+                subscription, for: assignor, rack: settings.rack, userData: settings.userData)
             return offered
         }
         (state, needsRejoin, joinedTopics) = (.joining, false, topics)

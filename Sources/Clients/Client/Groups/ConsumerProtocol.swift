@@ -8,12 +8,14 @@ enum ConsumerProtocol {
     private static let newest: Int16 = 3
 
     static func encode(
-        _ member: MemberSubscription, for assignor: PartitionAssignor, rack: String? = nil
+        _ member: MemberSubscription, for assignor: PartitionAssignor, rack: String? = nil,
+        userData: Bytes? = nil
     ) -> Bytes {
         var subscription = ConsumerProtocolSubscription()
         subscription.topics = member.topics
         subscription.generationId = member.generation
         subscription.rackId = rack
+        subscription.userData = userData
         subscription.ownedPartitions = member.owned.byTopic.map { name, indexes in
             var topic = ConsumerProtocolSubscription.TopicPartition()
             (topic.topic, topic.partitions) = (name, indexes)

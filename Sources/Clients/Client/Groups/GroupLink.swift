@@ -15,6 +15,7 @@ struct GroupLink: Sendable {
 
     /// An ordinary rebalance can take a few. After that they are paced like other retries.
     private static let promptRejoins = 4
+    private static let leaveMilliseconds: Int64 = 5_000
 
     let id: String
     let settings: ConsumerSettings
@@ -131,9 +132,21 @@ struct GroupLink: Sendable {
 
     mutating func leave(now: MonotonicTime) {
         if let request = membership.leave() {
-            leaving = Leaving(request: request, deadline: now.adding(milliseconds: 5_000))
+            leaving = Leaving(
+                request: request, deadline: now.adding(milliseconds: Self.leaveMilliseconds))
         }
         (call, lastResponse) = (nil, nil)
+    }
+
+    /// Like `leave`, but a static member of a classic group tells the coordinator too.
+    mutating func withdraw(now: MonotonicTime) {
+        leave(now: now)
+        guard leaving == nil, membership is ClassicMembership, !membership.memberID.isEmpty else {
+            return
+        }
+        leaving = Leaving(
+            request: LeaveGroupRequest(id, member: membership.memberID),
+            deadline: now.adding(milliseconds: Self.leaveMilliseconds))
     }
 
     // MARK: Responses
