@@ -1,16 +1,25 @@
 internal import ApusClient
 internal import ApusEvents
+internal import ApusPrimitives
 internal import LogCore
 
 /// A `WorkFeed` on a member of a group.
 ///
 /// The member uses the classic protocol with the range assignor. So equal partition numbers of all topics
 /// meet in one member, and they all move at once. Each rebalance and each failed commit ends the epoch.
+/// For a job with state, it delivers nothing of an assignment until its `ShapeGate` allows that.
 struct GroupFeed: WorkFeed {
     private struct State: Sendable {
         var epoch = 0
         var isAssigned = false
         var isHeld = false
+        /// Whether the gate has allowed work on this assignment.
+        var isCleared = false
+        /// When to ask the gate again about this assignment; nil for at once.
+        var nextCheck: MonotonicTime?
+        /// Whether all partitions were paused for the gate, and records may have been dropped.
+        var isHeldBack = false
+        var hasCommitted = false
         var paused: Set<Place> = []
         var delivered: [KafkaPartition: GroupOffset] = [:]
         var failure: EventLogError?
@@ -26,6 +35,7 @@ struct GroupFeed: WorkFeed {
     private let session: Session
     private let name: String
     private let instance: String?
+    private let gate: ShapeGate?
     private let state: Watched<State>
 
     static nonisolated(nonsending) func lend(
@@ -40,11 +50,13 @@ struct GroupFeed: WorkFeed {
         try await translating {
             try await session.kafka.transaction(id: state.value.id.text) { _ in }
         }
+        let gate = ShapeGate(request, session)
+        try await gate?.waitForTurn()
         var settings = session.consumerSettings
         (settings.groupProtocol, settings.assignors) = (.classic, [.range])
         settings.commitMode = .manual
-        // With a topic, because one instance may read several under one name, each as a member.
-        settings.instanceID = instance.map { "\($0)-\(topics.min() ?? "")" }
+        settings.instanceID = instance.map { GroupMember.id(ofInstance: $0, reading: topics) }
+        settings.userData = gate?.userData
         // A partition that is resumed waits for the fetch that is under way.
         settings.fetchMaxWait = min(settings.fetchMaxWait, .milliseconds(100))
         let codec = RecordCodec<KafkaBytes?>.bytes
@@ -54,11 +66,22 @@ struct GroupFeed: WorkFeed {
                 hooks: hooks(state, session.runtime)
             ) { records in
                 let feed = GroupFeed(
-                    records: records, session: session, name: name, instance: instance, state: state
-                )
-                try await untranslated { try await body(feed) }
+                    records: records, session: session, name: name, instance: instance, gate: gate,
+                    state: state)
+                do { try await untranslated { try await body(feed) } } catch {
+                    feed.leaveIfRefused()
+                    throw error
+                }
             }
         }
+    }
+
+    /// A named instance stays in its group when it stops. One that was not allowed to work must not,
+    /// because its shape would hold up the others.
+    private func leaveIfRefused() {
+        let last = state.value
+        guard gate != nil, instance != nil, !last.hasCommitted else { return }
+        if !(last.isCleared && Task.isCancelled) { records.consumer.withdraw() }
     }
 
     private static func hooks(_ state: Watched<State>, _ runtime: EventRuntime) -> ConsumerHooks {
@@ -70,7 +93,10 @@ struct GroupFeed: WorkFeed {
         }
         return ConsumerHooks(
             assigned: { _ in
-                state.update { ($0.epoch, $0.isAssigned, $0.paused) = ($0.epoch + 1, true, []) }
+                state.update { state in
+                    (state.epoch, state.isAssigned, state.paused) = (state.epoch + 1, true, [])
+                    (state.isCleared, state.nextCheck) = (false, nil)
+                }
             }, revoked: giveUp, lost: giveUp,
             dataLost: { loss in state.update { $0.failure = EventLogError(loss) } })
     }
@@ -85,6 +111,9 @@ struct GroupFeed: WorkFeed {
         // partitions have been lost.
         let before = state.value
         if let failure = before.failure { throw failure }
+        if let gate, !before.isCleared, try await !pass(gate, before) {
+            return Arrival(epoch: before.epoch, positions: nil, records: [])
+        }
         let (owned, known) = (records.consumer.assignment, records.consumer.positions)
         let isComplete =
             before.isAssigned && owned.count == known.count && state.value.epoch == before.epoch
@@ -93,6 +122,38 @@ struct GroupFeed: WorkFeed {
             epoch: before.epoch,
             positions: isComplete ? Dictionary(known.map { ($0.place, $1.offset) }) { $1 } : nil,
             records: batch?.logRecords ?? [])
+    }
+
+    /// Returns whether the batch that the loop holds may be delivered. It does not wait inside the group,
+    /// because a rebalance waits for the loop's next call.
+    private func pass(_ gate: ShapeGate, _ before: State) async throws -> Bool {
+        let (consumer, runtime) = (records.consumer, session.runtime)
+        guard before.isAssigned else { return false }
+        var verdict = ShapeGate.Verdict.pause
+        let isDue = before.nextCheck.map { $0 <= runtime.now } ?? true
+        if isDue, let member = consumer.groupMetadata {
+            verdict = try await gate.verdict(for: member.memberID)
+        }
+        let nextCheck = runtime.now.adding(milliseconds: before.nextCheck == nil ? 100 : 1000)
+        let isCleared = state.update { state in
+            let isCurrent = state.epoch == before.epoch
+            if isCurrent, isDue {
+                (state.isCleared, state.nextCheck) = (verdict == .work, nextCheck)
+            }
+            state.isHeldBack = !state.isCleared
+            return state.isCleared
+        }
+        if verdict == .leave {
+            consumer.withdraw()
+            state.update { ($0.epoch, $0.isAssigned) = ($0.epoch + 1, false) }
+            try await gate.waitAfterLeaving()
+        } else if !isCleared {
+            consumer.pause(consumer.assignment)
+        } else if before.isHeldBack {
+            consumer.seekToCommitted()
+            consumer.resume(consumer.assignment.filter { !before.paused.contains($0.place) })
+        }
+        return isCleared && !before.isHeldBack
     }
 
     func pause(only places: Set<Place>) {
@@ -122,9 +183,13 @@ struct GroupFeed: WorkFeed {
                 guard let member = consumer.groupMetadata else {
                     throw KafkaError(.notAssigned, "the member has lost its partitions")
                 }
-                try await transaction.commit(state.value.delivered.moved(to: positions), as: member)
+                var offsets = state.value.delivered.moved(to: positions)
+                if let mark = gate?.mark {
+                    for partition in offsets.keys { offsets[partition]?.metadata = mark }
+                }
+                try await transaction.commit(offsets, as: member)
             }
-            state.update { $0.refusals = 0 }
+            state.update { ($0.refusals, $0.hasCommitted) = (0, true) }
             return ends
         } catch {
             try await recover(from: error)

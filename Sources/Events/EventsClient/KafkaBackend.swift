@@ -135,7 +135,8 @@ package struct KafkaBackend: EventBackend {
     }
 
     package func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool {
-        false
+        let metadata = try await translating { try await session.kafka.offsetMetadata(of: name) }
+        return StateMark.partitions(in: metadata).contains { places.contains($0.place) }
     }
 
     package func offsets(of topic: String, at position: ReadPosition) async throws -> [Int64] {

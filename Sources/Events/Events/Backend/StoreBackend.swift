@@ -159,17 +159,23 @@ struct StoreBackend: EventBackend {
         _ request: WorkRequest,
         _ body: nonisolated(nonsending) (any WorkFeed) async throws -> Void
     ) async throws {
-        try await claiming(request.topics, as: request.name) {
+        // With the state, because an instance of another shape may have none of these inputs.
+        let topics = request.topics + [request.claim?.stateTopic].compactMap(\.self)
+        try await claiming(topics, as: request.name, onWait: request.claim?.onWait) {
             try await body(try await StoreWorkFeed(base, request, runtime))
         }
     }
 
     private nonisolated(nonsending) func claiming(
-        _ topics: [String], as name: String, _ body: nonisolated(nonsending) () async throws -> Void
+        _ topics: [String], as name: String, onWait: (@Sendable (String?) -> Void)? = nil,
+        _ body: nonisolated(nonsending) () async throws -> Void
     ) async throws {
         let wanted = Set(topics.map { Claim(store: ObjectIdentifier(base), name: name, topic: $0) })
+        let waits = !Self.claims.value.isDisjoint(with: wanted)
+        if waits { onWait?("another instance is running; this one goes on when it has stopped") }
         try await Self.claims.wait { $0.isDisjoint(with: wanted) ? $0.formUnion(wanted) : nil }
         defer { Self.claims.update { $0.subtract(wanted) } }
+        if waits { onWait?(nil) }
         try await body()
     }
 }

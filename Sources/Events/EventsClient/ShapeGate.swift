@@ -1,0 +1,242 @@
+internal import ApusClient
+internal import ApusEvents
+internal import ApusPrimitives
+
+/// Keeps instances of a job that have different shapes from working at the same time.
+///
+/// Each member shows its shape in the user data of its subscription, and describes the group after every
+/// assignment, before it takes a record. The members of a generation do not change, and the coordinator
+/// refuses commits of any other generation. So nobody commits in a generation that has two shapes.
+///
+/// The rest is for progress. An instance waits outside the group while it has rivals. If it meets some
+/// inside, it leaves again, unless it was there first.
+struct ShapeGate: Sendable {
+    enum Verdict { case work, pause, leave }
+
+    private struct State: Sendable {
+        /// The member id under which the instance has last been allowed to work.
+        var admitted: String?
+        var reason: String?
+        /// nil while it is not waiting.
+        var nextWarning: MonotonicTime?
+    }
+
+    private static let tag = Bytes("apus-job")
+
+    private let request: WorkRequest
+    private let claim: WorkRequest.StateClaim
+    private let session: Session
+    private let state = Watched(State())
+
+    /// nil for work without state.
+    init?(_ request: WorkRequest, _ session: Session) {
+        guard let claim = request.claim else { return nil }
+        (self.request, self.claim, self.session) = (request, claim, session)
+    }
+
+    var userData: Bytes {
+        var writer = ByteWriter()
+        writer.write(raw: Self.tag)
+        writer.write(raw: claim.shape)
+        return writer.finish()
+    }
+
+    /// For the offsets that this instance commits.
+    var mark: String { StateMark.text(for: claim.shape) }
+
+    // MARK: Outside the group
+
+    /// Returns when the group is known to have no rival. Throws what the claim's `admit` throws.
+    ///
+    /// It does not join a group that is rebalancing, whose subscriptions cannot be seen. Members without a
+    /// shape go on working, and another subscription beside theirs could split a partition number.
+    func waitForTurn() async throws {
+        var backoff = Backoff(25...700)
+        while try await !isFree() {
+            let pause = backoff.next()
+            try await session.runtime.sleep(milliseconds: pause + random(below: pause))
+        }
+        endWait()
+    }
+
+    /// Waits for a random time first, so that of two shapes that have left together one returns first.
+    func waitAfterLeaving() async throws {
+        try await session.runtime.sleep(milliseconds: 100 + random(below: 1000))
+        try await waitForTurn()
+    }
+
+    private func isFree() async throws -> Bool {
+        var committed: [Bytes] = []
+        var own: [String] = []
+        let isFree = try await attempt(ifForbidden: true) {
+            guard let group = try await session.kafka.describe(group: request.name) else {
+                return true
+            }
+            let suspects = group.isRebalancing ? group.members : rivals(in: group)
+            if suspects.isEmpty { return true }
+            let marks = try await session.kafka.offsetMetadata(of: request.name)
+            // A shape that has not committed anything may be about to be refused itself.
+            committed = suspects.compactMap(Self.shape).filter {
+                marks.values.contains(StateMark.text(for: $0))
+            }
+            let topics = request.topics + StateMark.partitions(in: marks).map(\.topic)
+            own = suspects.compactMap { $0.id(ofInstance: request.instance, reading: topics) }
+            wait(for: group.isRebalancing || own.count == suspects.count ? [] : suspects)
+            return false
+        }
+        for shape in committed { try claim.admit(shape) }
+        guard !own.isEmpty else { return isFree ?? false }
+        // The instance's predecessor has stopped. Taking its place would give this instance the
+        // predecessor's partitions, without a rebalance.
+        return try await attempt(ifForbidden: true) {
+            try await session.kafka.remove(instances: own, from: request.name)
+            return false
+        } ?? false
+    }
+
+    // MARK: Inside the group
+
+    /// What the member does with the assignment that it has now.
+    func verdict(for member: String) async throws -> Verdict {
+        let wasFirst = state.value.admitted == member
+        let verdict = try await attempt(ifForbidden: Verdict.work) {
+            guard let group = try await session.kafka.describe(group: request.name),
+                !group.isRebalancing, group.members.contains(where: { $0.id == member })
+            else {
+                wait(for: [])
+                return .pause
+            }
+            let rivals = rivals(in: group).filter { $0.id != member }
+            guard rivals.isEmpty else {
+                wait(for: rivals)
+                // A member without a shape does not know that it should leave.
+                let willLeave =
+                    group.kind != .classic || rivals.allSatisfy { Self.shape($0) != nil }
+                return wasFirst && willLeave ? .pause : .leave
+            }
+            if !wasFirst { try await awaitFormerInputs() }
+            return .work
+        }
+        guard verdict == .work else { return verdict ?? .pause }
+        state.update { $0.admitted = member }
+        endWait()
+        return .work
+    }
+
+    /// A consumer waits for open transactions only in its own partitions. The last one of another shape
+    /// may have offsets in none of them, and its changes to the state may still be on their way.
+    private func awaitFormerInputs() async throws {
+        let marks = try await session.kafka.offsetMetadata(of: request.name)
+        let former = StateMark.partitions(in: marks).filter { !request.topics.contains($0.topic) }
+        if former.isEmpty { return }
+        try await session.kafka.awaitStableOffsets(of: request.name, in: former)
+    }
+
+    // MARK: Rivals
+
+    private static func shape(_ member: GroupMember) -> Bytes? {
+        guard let data = member.userData, data.count >= tag.count, data.slice(0..<tag.count) == tag
+        else { return nil }
+        return data.slice(tag.count..<data.count)
+    }
+
+    /// The members with another shape, and those without one that read a topic of the job.
+    private func rivals(in group: GroupDescription) -> [GroupMember] {
+        group.members.filter { member in
+            if let shape = Self.shape(member) { return shape != claim.shape }
+            let topics = Set(member.topics ?? [])
+            // A consumer of the same name has changed the group's protocol, which hides all shapes.
+            if group.kind != .classic, topics == Set(request.topics) { return false }
+            return !topics.isDisjoint(with: request.topics)
+        }
+    }
+
+    // MARK: Waiting
+
+    /// Returns nil after a failure that may pass.
+    ///
+    /// - Parameter ifForbidden: the result if the cluster does not allow or support the requests.
+    private func attempt<Success>(ifForbidden: Success, _ ask: () async throws -> Success)
+        async throws -> Success?
+    {
+        do { return try await ask() } catch let error as KafkaError {
+            if [.authorizationFailed, .unsupported].contains(error.kind) { return ifForbidden }
+            let translated = EventLogError.translating(error)
+            guard let kind = (translated as? EventLogError)?.kind,
+                [.unavailable, .failed].contains(kind)
+            else { throw translated }
+            warnIfDue("its group cannot be described: \(error)")
+            return nil
+        }
+    }
+
+    /// - Parameter rivals: none while the group is rebalancing.
+    private func wait(for rivals: [GroupMember]) {
+        guard let first = rivals.first else {
+            return warnIfDue(state.value.reason ?? "its group is rebalancing")
+        }
+        let reason =
+            "an instance with other declarations or of an earlier release is running, as the member "
+            + "\(first.id) on \(first.host); this one goes on when all of those have stopped"
+        if state.update({ exchange(&$0.reason, with: reason) }) != reason { claim.onWait(reason) }
+        warnIfDue(reason)
+    }
+
+    private func warnIfDue(_ reason: String) {
+        let now = session.runtime.now
+        let isDue = state.update { state in
+            let due = state.nextWarning ?? now.adding(milliseconds: 5000)
+            state.nextWarning = now < due ? due : now.adding(milliseconds: 30_000)
+            return now >= due
+        }
+        if isDue { session.kafka.report(.stalled, "the job \(request.name) waits: \(reason)") }
+    }
+
+    private func endWait() {
+        let reason = state.update { state in
+            state.nextWarning = nil
+            return state.reason.take()
+        }
+        if reason != nil { claim.onWait(nil) }
+    }
+
+    private func random(below limit: Int64) -> Int64 {
+        Int64(session.runtime.world.random.next() % UInt64(limit))
+    }
+}
+
+/// The text beside the offsets that a job commits together with state. It names the job's shape.
+enum StateMark {
+    private static let prefix = "apus-state:"
+
+    static func text(for shape: Bytes) -> String {
+        prefix + String(CRC32C.checksum(shape), radix: 16)
+    }
+
+    /// The partitions whose offsets have a mark, in order.
+    static func partitions(in metadata: [KafkaPartition: String]) -> [KafkaPartition] {
+        metadata.filter { $0.value.hasPrefix(prefix) }.keys.sorted()
+    }
+}
+
+extension GroupDescription {
+    /// Whether it has members whose subscriptions the coordinator does not show.
+    var isRebalancing: Bool { kind == .classic && state != "Stable" && !members.isEmpty }
+}
+
+extension GroupMember {
+    /// With a topic, because one instance may read several under one name, each as a member.
+    static func id(ofInstance instance: String, reading topics: [String]) -> String {
+        "\(instance)-\(topics.min() ?? "")"
+    }
+
+    /// The member's instance id, if this instance has joined under it.
+    ///
+    /// - Parameter candidates: topics that it may read, for a member whose subscription is not shown.
+    func id(ofInstance instance: String?, reading candidates: [String]) -> String? {
+        guard let instance else { return nil }
+        let subscriptions = topics.map { [$0] } ?? candidates.map { [$0] }
+        let ids = subscriptions.map { Self.id(ofInstance: instance, reading: $0) }
+        return ids.first { $0 == instanceID }
+    }
+}
