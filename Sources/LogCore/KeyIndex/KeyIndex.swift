@@ -42,11 +42,15 @@ final class KeyIndex: Sendable {
     private let isLoaded = Atomic(false)
     /// The weight of what has been appended since the index last caught up.
     private let backlog = Atomic(0)
+    private let filterBytes = Atomic(0)
 
     /// The weight at which recent entries become a run. With small segments, runs are small too.
     static func weightLimit(segmentBytes: Int) -> Int { min(segmentBytes, RecentKeys.weightLimit) }
 
     // MARK: Searching
+
+    /// Lets searches for a key's newest record keep this much memory in `KeyFilter`s.
+    func allowFilters(ofBytes count: Int) { filterBytes.store(count, ordering: .relaxed) }
 
     /// Blocks on the disk, for a long time if the log has never been indexed.
     func page(
@@ -79,8 +83,10 @@ final class KeyIndex: Sendable {
             var search = search
             search.offsets = search.offsets.clamped(to: bounds.start..<Int64.max)
             let hasMoved = partition.log.isBeingCleaned || contents.isOutdated(in: partition.log)
+            let room = filterBytes.load(ordering: .relaxed)
             return Page(
-                entries: try contents.entries(for: key, search), end: contents.end,
+                entries: try contents.entries(for: key, search, filterBytes: room),
+                end: contents.end,
                 isComplete: isComplete, firstUnmoved: hasMoved ? bounds.activeStart : 0)
         }
     }

@@ -257,14 +257,22 @@ struct KeyIndexContents: Sendable {
 
     /// The entries with the hash of `key`. Some may be of other keys, or of records that compaction
     /// has removed.
-    func entries(for key: RecordBytes, _ search: KeySearch) throws -> [KeyEntry] {
+    ///
+    /// - Parameter filterBytes: the memory for filters, which the newest runs get.
+    func entries(for key: RecordBytes, _ search: KeySearch, filterBytes: Int) throws -> [KeyEntry] {
         let hash = KeyEntry.hash(of: key.bytes, pending.secret)
         var found: [KeyEntry] = []
-        found.reserveCapacity(min(search.limit, 32))
+        if search.limit > 1 { found.reserveCapacity(min(search.limit, 32)) }
         if search.isNewestFirst { recent.collect(hash, search, into: &found) }
-        let buffer = ByteStorage(capacity: KeyRun.blockBytes)
+        var (spare, room): (ByteStorage?, Int) = (nil, filterBytes)
         for number in runs.indices where found.count < search.limit {
             let run = runs[search.isNewestFirst ? runs.count - 1 - number : number]
+            if search.isNewestFirst, filterBytes > 0 {
+                room -= run.count
+                if room < 0 { run.dropFilter() } else if try !run.mayHold(hash) { continue }
+            }
+            let buffer = spare ?? ByteStorage(capacity: KeyRun.blockBytes)
+            spare = buffer
             try run.collect(hash, search, buffer, into: &found)
         }
         if !search.isNewestFirst { recent.collect(hash, search, into: &found) }

@@ -16,7 +16,7 @@ internal import ApusRecordFormat
 /// It is never synced. Checksums depend on the id and the block's number, so whatever a power cut leaves
 /// is either right or recognised.
 ///
-/// Bound: only the fences are in memory, 128 KiB at most.
+/// Bound: only the fences are in memory, 128 KiB at most, and a filter if the index has room for it.
 final class KeyRun: Sendable {
     static let namePrefix = "apus-keys-"
     static let blockEntries = 64
@@ -53,6 +53,8 @@ final class KeyRun: Sendable {
     let count: Int
     private let groupBlocks: Int
     private let fences: [UInt32]
+    /// `searches` counts those that had to do without a filter.
+    private let filtering = Guarded<(filter: KeyFilter?, searches: Int)>((nil, 0))
 
     init(
         _ file: any File, id: UInt64, _ summary: Summary, count: Int, groupBlocks: Int,
@@ -130,6 +132,24 @@ final class KeyRun: Sendable {
     }
 
     // MARK: Searching
+
+    /// False if no entry has the hash. The run builds its filter once its searches have cost about as much
+    /// as that does.
+    func mayHold(_ hash: UInt64) throws -> Bool {
+        let answer: Bool? = filtering.withLock { state in
+            if let answer = state.filter?.mayHold(hash) { return answer }
+            state.searches += 1
+            return state.searches > Self.blocks(for: count) / 2 ? nil : true
+        }
+        if let answer { return answer }
+        var filter = KeyFilter(entries: count)
+        var reader = Reader(self, ByteStorage(capacity: 32 * Self.blockBytes))
+        for index in 0..<count { filter.insert(try reader.entry(at: index).hash) }
+        filtering.withLock { [filter] in $0.filter = filter }
+        return filter.mayHold(hash)
+    }
+
+    func dropFilter() { filtering.withLock { $0 = (nil, 0) } }
 
     /// Appends the entries of `hash` that `search` asks for, until `found` has as many as its limit.
     ///

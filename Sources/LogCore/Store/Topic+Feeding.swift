@@ -23,6 +23,10 @@ extension LogPartition {
         return (chunk.records, chunk.next)
     }
 
+    /// Lets the key index use up to this much memory, a byte for each record, to find newest values with
+    /// fewer reads. It holds until the store is closed, and does not block.
+    package func allowKeyFilters(ofBytes count: Int) { core.keyIndex.allowFilters(ofBytes: count) }
+
     /// The size of its segments.
     package func sizeInBytes() throws -> Int {
         try core.calling { () throws(LogError) in try core.log.extent.sizeInBytes }
