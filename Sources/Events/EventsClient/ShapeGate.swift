@@ -134,7 +134,8 @@ struct ShapeGate: Sendable {
 
     // MARK: Rivals
 
-    private static func shape(_ member: GroupMember) -> Bytes? {
+    /// nil unless the member is an instance of a job with state.
+    static func shape(_ member: GroupMember) -> Bytes? {
         guard let data = member.userData, data.count >= tag.count, data.slice(0..<tag.count) == tag
         else { return nil }
         return data.slice(tag.count..<data.count)

@@ -35,6 +35,15 @@ package protocol EventBackend: Sendable {
     /// Whether the name's position in one of these partitions was committed together with state.
     func hasCommittedState(of name: String, in places: [Place]) async throws -> Bool
 
+    /// Throws `invalidArgument` if an instance runs one of the stages.
+    ///
+    /// - Parameter instance: this process's name. Its stopped predecessor does not count.
+    func requireStopped(_ stages: [StageInputs], instance: String?) async throws
+    /// Makes the stage begin again at the earliest records. Positions in other topics stay.
+    func forgetPositions(_ stage: StageInputs) async throws
+    /// Deletes the topic if it exists.
+    func delete(_ topic: String) async throws
+
     /// Returns when the records are durable.
     func append(_ output: EventOutput) async throws
     /// The same, for all records or none.
@@ -64,6 +73,13 @@ package struct RecordLimit: Sendable {
     package init(bytes: Int, isAfterCompression: Bool) {
         (self.bytes, self.isAfterCompression) = (bytes, isAfterCompression)
     }
+}
+
+/// A job or one of its steps, with all topics that it is known to have read.
+package struct StageInputs: Sendable {
+    package let name: String
+    let stateTopic: String
+    package var topics: [String]
 }
 
 /// What a `WorkFeed` reads, and under which name.

@@ -166,12 +166,19 @@ struct StoreBackend: EventBackend {
         }
     }
 
+    func isClaimed(_ topics: [String], as name: String) -> Bool {
+        let claims = Self.claims.value
+        return topics.contains {
+            claims.contains(Claim(store: ObjectIdentifier(base), name: name, topic: $0))
+        }
+    }
+
     private nonisolated(nonsending) func claiming(
         _ topics: [String], as name: String, onWait: (@Sendable (String?) -> Void)? = nil,
         _ body: nonisolated(nonsending) () async throws -> Void
     ) async throws {
         let wanted = Set(topics.map { Claim(store: ObjectIdentifier(base), name: name, topic: $0) })
-        let waits = !Self.claims.value.isDisjoint(with: wanted)
+        let waits = isClaimed(topics, as: name)
         if waits { onWait?("another instance is running; this one goes on when it has stopped") }
         try await Self.claims.wait { $0.isDisjoint(with: wanted) ? $0.formUnion(wanted) : nil }
         defer { Self.claims.update { $0.subtract(wanted) } }
