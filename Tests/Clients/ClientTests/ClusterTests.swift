@@ -59,7 +59,7 @@ struct ClusterTests {
             response.apiKeys[place].maxVersion = 4
             return .message(response, version: request.version)
         }
-        let found = try await withCluster(broker.endpoint) { try await $0.describe(topics: nil) }
+        let found = try await withCluster(broker.endpoint) { try await $0.describe(topics: []) }
         #expect(found.brokers.isEmpty)
         #expect(asked.now == [4, 2, 4])
     }
@@ -220,7 +220,7 @@ struct ClusterTests {
             }
         }
         // Sent again within the same call, too.
-        let metadata = try await withCluster(broker.endpoint) { try await $0.describe(topics: nil) }
+        let metadata = try await withCluster(broker.endpoint) { try await $0.describe(topics: []) }
         #expect(metadata.topics.isEmpty && count.now == 2)
     }
 }

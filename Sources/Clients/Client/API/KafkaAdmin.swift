@@ -22,7 +22,7 @@ public struct KafkaAdmin: Sendable {
             let deadline = cluster.deadline
             return ClusterInfo(
                 try await cluster.retrying(by: deadline) {
-                    try await cluster.metadata(of: [], by: deadline)
+                    try await cluster.metadata(of: [], needsBrokers: true, by: deadline)
                 })
         }
     }

@@ -6,7 +6,7 @@ extension Admin {
     /// the others' groups all the same.
     package func listGroups() async throws -> GroupListing {
         let deadline = deadline
-        let (groups, failures) = try await askBrokers {
+        let (groups, failures) = try await askBrokers(needsBrokers: true) {
             share -> Outcome<[ListedGroup]> in
             let response = try await share.connection.call(ListGroupsRequest(), by: deadline)
             if let error = ClientError(response.errorCode, "groups of broker \(share.broker)") {

@@ -56,7 +56,7 @@ extension Admin {
         in states: [String] = []
     ) async throws -> (transactions: [ListedTransaction], failures: [ClientError]) {
         let deadline = deadline
-        let (listed, failures) = try await askBrokers {
+        let (listed, failures) = try await askBrokers(needsBrokers: true) {
             share -> Outcome<[ListedTransaction]> in
             var request = ListTransactionsRequest()
             request.stateFilters = states

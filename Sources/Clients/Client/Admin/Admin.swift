@@ -76,13 +76,17 @@ package struct Admin: Sendable {
 
 extension Admin {
     /// Asks every broker for its part of a list, and tells which could not be asked.
+    ///
+    /// - Parameter needsBrokers: waits for a cluster that lists no broker, whose list would be empty.
     func askBrokers<Element: Sendable>(
-        by limit: MonotonicTime? = nil,
+        needsBrokers: Bool = false, by limit: MonotonicTime? = nil,
         _ ask:
             @escaping @Sendable (BrokerShare<BrokerID>) async throws -> Outcome<[Element]>
     ) async throws -> (elements: [Element], failures: [ClientError]) {
         let deadline = limit ?? self.deadline
-        let brokers = try await cluster.describe(topics: [], by: deadline).brokers.map(\.id)
+        let brokers = try await cluster.describe(
+            topics: [], needsBrokers: needsBrokers, by: deadline
+        ).brokers.map(\.id)
         let answers: [BrokerID: Outcome<[Element]>] = try await cluster.scatter(
             brokers, by: deadline,
             route: { keys in

@@ -20,9 +20,15 @@ extension Cluster {
 
     /// Asks for the brokers and for topics by name; nil for all topics.
     ///
-    /// - Parameter creating: the cluster may create topics that do not exist.
+    /// A broker that is starting lists no brokers, and does not know every topic yet. Such a response
+    /// never proves that a topic is missing, so it is an error that may pass.
+    ///
+    /// - Parameters:
+    ///   - creating: the cluster may create topics that do not exist.
+    ///   - needsBrokers: a response without brokers is such an error, whatever its topics.
     func metadata(
-        of names: [String]?, creating: Bool = false, turn: Int = 0, by deadline: MonotonicTime
+        of names: [String]?, creating: Bool = false, needsBrokers: Bool = false, turn: Int = 0,
+        by deadline: MonotonicTime
     ) async throws -> MetadataResponse {
         var request = MetadataRequest()
         request.topics = names?.map { name in
@@ -38,6 +44,9 @@ extension Cluster {
             let response = try await connection.call(request, by: deadline)
             try ClientError.check(response.errorCode, "metadata")
             try response.checkPartitions(from: address)
+            if response.brokers.isEmpty, needsBrokers || names != [] && response.lacksTopics {
+                throw ClientError.noServer(["\(address) lists no brokers"], wasReached: true)
+            }
             try brokers.accept(response, from: address)
             return response
         } catch let error as ClientError {
@@ -76,13 +85,16 @@ extension Cluster {
 
     /// The brokers, and topics by name; nil for all.
     ///
-    /// - Parameter limit: nil for the cluster's time limit.
+    /// - Parameters:
+    ///   - needsBrokers: waits until the cluster lists a broker.
+    ///   - limit: nil for the cluster's time limit.
     package func describe(
-        topics: [String]?, by limit: MonotonicTime? = nil
+        topics: [String]?, needsBrokers: Bool = false, by limit: MonotonicTime? = nil
     ) async throws -> ClusterMetadata {
         let deadline = limit ?? deadline
         return try await retrying(by: deadline) {
-            ClusterMetadata(try await self.metadata(of: topics, by: deadline))
+            ClusterMetadata(
+                try await self.metadata(of: topics, needsBrokers: needsBrokers, by: deadline))
         }
     }
 }

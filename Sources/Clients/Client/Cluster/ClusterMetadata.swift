@@ -97,6 +97,11 @@ extension MetadataResponse {
         }
     }
 
+    var lacksTopics: Bool {
+        topics.isEmpty
+            || topics.contains { $0.errorCode == ErrorCode.unknownTopicOrPartition.rawValue }
+    }
+
     fileprivate var refusals: [ExactString: ClientError] {
         var refusals: [ExactString: ClientError] = [:]
         for topic in topics {
