@@ -14,7 +14,7 @@ struct TopicHistory: Sendable {
     /// The topic that each name stood for before. A broker with stale metadata may bring either id back.
     fileprivate var former: [ExactString: Topic] = [:]
     /// Positions in replaced topics. Each is reported once reading goes on in the new topic.
-    fileprivate var unreported: [TopicPartition: Offset] = [:]
+    var unreported: [TopicPartition: Offset] = [:]
 
     func isReplacement(_ name: String) -> Bool { topics[name]?.isReplacement == true }
 
@@ -59,7 +59,7 @@ extension Fetcher {
     }
 
     /// - Parameter position: where the consumer was when it last read the topic of this id.
-    private mutating func moveToNewTopic(
+    mutating func moveToNewTopic(
         _ place: Int, id: TopicID, hasPartition: Bool, resumingAt position: Offset?
     ) {
         if case .awaitingCommitted = readers[place].state {
@@ -75,7 +75,7 @@ extension Fetcher {
         var reader = readers[place]
         (reader.topicID, reader.leader, reader.leaderEpoch) = (id, nil, .none)
         (reader.first, reader.done, reader.unmarkedEnd) = (nil, nil, nil)
-        (reader.committed, reader.logEnd) = (nil, nil)
+        (reader.committed, reader.logEnd, reader.signs) = (nil, nil, ReplacementSigns())
         if reader.heldBy == asks { reader.replacedDuring = asks }
         if isBounded { reader.end = hasPartition ? nil : .zero }
         // If the partition is added later, it begins here.
@@ -97,9 +97,8 @@ extension Fetcher {
 
     /// An offset that the program has made itself belongs to the records that the loop holds.
     func isOfReplacedTopic(_ offset: GroupOffset, in partition: TopicPartition) -> Bool {
-        guard let reader = places[partition].map({ readers[$0] }), reader.topicID != .zero
-        else { return false }
-        return offset.topicID == .zero
-            ? reader.replacedDuring == asks : offset.topicID != reader.topicID
+        guard let reader = places[partition].map({ readers[$0] }) else { return false }
+        if offset.topicID == .zero { return reader.replacedDuring == asks }
+        return reader.topicID != .zero && offset.topicID != reader.topicID
     }
 }

@@ -206,6 +206,7 @@ extension Fetcher {
 
     private mutating func accepted(_ place: Int) {
         readers[place].backoff = RetryPauses()
+        readers[place].signs.isUnknownToLeader = false
         if readers[place].isInRange { return }
         readers[place].isInRange = true
         if readers[place].isFinished { finishes += 1 }
@@ -216,6 +217,10 @@ extension Fetcher {
         _ part: FetchResponse.PartitionData, in place: Int, from broker: BrokerID,
         now: MonotonicTime
     ) -> Bool {
+        if readers[place].topicID == .zero, broker == readers[place].leader {
+            noteHighWatermark(Offset(part.highWatermark), of: place)
+            if readers[place].signs.isDeleted { return false }
+        }
         let isStable = settings.readsCommitted && part.lastStableOffset >= 0
         let logEnd = Offset(isStable ? part.lastStableOffset : part.highWatermark)
         if logEnd >= .zero { readers[place].logEnd = logEnd }

@@ -138,10 +138,11 @@ struct Fetcher: Sendable {
     /// - Parameter isFresh: whether the response has just arrived, and was asked for these topics.
     mutating func apply(_ catalog: TopicCatalog, isFresh: Bool, now: MonotonicTime) {
         noticeReplacedTopics(in: catalog)
+        if isFresh { noticeReplacedTopicsWithoutIDs(in: catalog, now: now) }
         for place in readers.indices {
             let partition = readers[place].partition
             let found = catalog.partition(partition)
-            if let (topicID, described) = found {
+            if let (topicID, described) = found, !readers[place].signs.isDeleted {
                 if topicID != .zero { readers[place].topicID = topicID }
                 setLeader(described.leader, epoch: described.leaderEpoch, of: place)
             }
@@ -177,6 +178,8 @@ struct Fetcher: Sendable {
     /// Retries the partition later, with new metadata, unless the error is permanent.
     mutating func failed(_ place: Int, _ error: ClientError, from api: APIKey?, now: MonotonicTime)
     {
+        readers[place].signs.isUnknownToLeader =
+            readers[place].replica == nil && error.isRefusal(.unknownTopicOrPartition)
         readers[place].replica = nil
         needsMetadata = true
         backOff(place, error, from: api, now: now)

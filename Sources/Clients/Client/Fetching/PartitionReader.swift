@@ -1,5 +1,17 @@
 internal import ApusPrimitives
 
+/// What shows that a topic without an id has been deleted (`Fetcher+TopicsWithoutIDs.swift`).
+struct ReplacementSigns: Sendable {
+    /// Whether the leader's last response said that it does not know the partition.
+    var isUnknownToLeader = false
+    /// Since when all metadata has named an older leader epoch than the known one.
+    var olderEpochSince: MonotonicTime?
+    /// The leader's last high watermark, and its epoch at that time.
+    var highWatermark: LogPosition?
+    /// Nothing is fetched any more. The next topic of this name is a new one.
+    var isDeleted = false
+}
+
 /// What a consumer knows about one partition that it reads.
 ///
 /// Three positions, in ascending order: what the program has finished (`committable`), what it has
@@ -33,6 +45,8 @@ struct PartitionReader: Sendable {
     var backoff = RetryPauses()
 
     var topicID = TopicID.zero
+    /// Used only while `topicID` is zero.
+    var signs = ReplacementSigns()
     /// The loop's request that was holding records when their topic was replaced.
     var replacedDuring = -1
     var leader: BrokerID?

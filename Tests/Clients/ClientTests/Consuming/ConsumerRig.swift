@@ -17,8 +17,8 @@ final class ConsumerRig {
     private(set) var now = MonotonicTime(nanoseconds: 0)
     /// The leaders of topic t; empty if it does not exist.
     var leaders: [Int32]
-    var leaderEpoch: Int32 = 0
-    var topicID = TopicID(high: 7, low: 1)
+    var leaderEpoch: Int32
+    var topicID: TopicID
     var holdsHooks = false
     private(set) var calls: [BrokerCall] = []
     private(set) var hooks: [Hook] = []
@@ -28,14 +28,19 @@ final class ConsumerRig {
     private(set) var metadataRequests = 0
     private var wake: MonotonicTime?
 
-    private init(_ machine: ConsumerMachine, leaders: [Int32]) {
-        (self.machine, self.leaders) = (machine, leaders)
+    private init(
+        _ machine: ConsumerMachine, leaders: [Int32], topicID: TopicID? = nil,
+        leaderEpoch: Int32 = 0
+    ) {
+        (self.machine, self.leaders, self.leaderEpoch) = (machine, leaders, leaderEpoch)
+        self.topicID = topicID ?? TopicID(high: 7, low: 1)
         settle()
     }
 
     /// Reads all partitions from offset 0, without a group.
     convenience init(
-        reading leaders: [Int32], until: ReadEnd = .never,
+        reading leaders: [Int32], until: ReadEnd = .never, topicID: TopicID? = nil,
+        leaderEpoch: Int32 = 0,
         _ change: (inout ConsumerSettings) -> Void = { _ in }
     ) {
         var settings = ConsumerSettings()
@@ -44,7 +49,7 @@ final class ConsumerRig {
         self.init(
             ConsumerMachine(
                 Dictionary(uniqueKeysWithValues: starts), following: "t", until: until, settings),
-            leaders: leaders)
+            leaders: leaders, topicID: topicID, leaderEpoch: leaderEpoch)
     }
 
     /// A member of group g that has not joined yet. Broker 1 leads all partitions.

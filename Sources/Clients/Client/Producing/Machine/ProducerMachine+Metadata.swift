@@ -62,7 +62,7 @@ extension ProducerMachine {
     private mutating func update(
         _ topic: TopicQueue, with found: ClusterMetadata.Topic, now: MonotonicTime
     ) {
-        let isRecreated = found.id != topic.id && topic.id != .zero && found.id != .zero
+        let isRecreated = Self.isSuccessor(found, of: topic)
         if isRecreated { forgetPredecessor(of: topic, keeping: found.partitions.count) }
         if found.id != .zero { topic.id = found.id }
         if topic.partitions.isEmpty { topic.cursor = limits.seed }
@@ -98,6 +98,15 @@ extension ProducerMachine {
                 resume(id, with: .failure(Self.missing(waiter.partition, of: topic)))
             }
             enqueue(id, for: topic)
+        }
+    }
+
+    /// Without ids, a topic is known to be new if it lacks a partition whose last leader has not known it
+    /// for a long time.
+    private static func isSuccessor(_ found: ClusterMetadata.Topic, of topic: TopicQueue) -> Bool {
+        if topic.id != .zero { return found.id != topic.id && found.id != .zero }
+        return topic.partitions.prefix(topic.count).dropFirst(found.partitions.count).contains {
+            $0.pauses.stall?.cause.isRefusal(.unknownTopicOrPartition) == true
         }
     }
 
