@@ -65,6 +65,51 @@ extension Producer {
         return try await delivery(after: admission)
     }
 
+    /// Like `submit` for each record, with one lock and one reading of the clock for many of them.
+    ///
+    /// - Returns: the last record's delivery.
+    @discardableResult
+    nonisolated(nonsending) func submit(
+        _ bulk: RecordBulk, _ observer: Observer, into deliveries: inout DeliveryRuns
+    ) async throws -> Delivery? {
+        var (record, next, last): (ProducerRecord, Int, Delivery?) = (bulk.template, 0, nil)
+        while next < bulk.count {
+            let admission: Admission
+            if isDirect {
+                admission = try admit(bulk, from: &next, observer, into: &deliveries)
+            } else {
+                bulk.fill(next, &record)
+                admission = .accepted(try await intercept(record, observer))
+                next += 1
+            }
+            let delivery = try await delivery(after: admission)
+            deliveries.append(delivery)
+            last = delivery
+        }
+        return last
+    }
+
+    /// Admits some of the records, and stops after one that has to wait.
+    ///
+    /// - Returns: the admission of the last of them, which is not in `deliveries`.
+    private func admit(
+        _ bulk: RecordBulk, from next: inout Int, _ observer: Observer,
+        into deliveries: inout DeliveryRuns
+    ) throws -> Admission {
+        let (now, end) = (try timestamp(nil), min(next + RecordBulk.recordsPerLock, bulk.count))
+        return try withState { state in
+            var record = bulk.template
+            while true {
+                bulk.fill(next, &record)
+                let time = try record.timestamp.map(Self.checked) ?? now
+                let admission = try append(record, at: time, observer, to: &state)
+                next += 1
+                guard next < end, case .accepted(let delivery) = admission else { return admission }
+                deliveries.append(delivery)
+            }
+        }
+    }
+
     private nonisolated(nonsending) func intercept(_ record: ProducerRecord, _ observer: Observer)
         async throws -> Delivery
     {
@@ -111,7 +156,10 @@ extension Producer {
 
     @inline(__always) private func timestamp(_ given: Int64?) throws -> Timestamp {
         try Task.checkCancellation()
-        guard let given else { return clock.wall() }
+        return try given.map(Self.checked) ?? clock.wall()
+    }
+
+    @inline(__always) private static func checked(_ given: Int64) throws -> Timestamp {
         if given < 0 { throw KafkaError(.invalidArgument, "the timestamp \(given) is negative") }
         return Timestamp(given)
     }

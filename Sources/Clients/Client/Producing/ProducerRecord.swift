@@ -40,6 +40,26 @@ public struct ProducerRecord: Sendable {
     }
 }
 
+/// Many records for one topic, which a producer takes at a lower cost than one at a time.
+package struct RecordBulk: Sendable {
+    /// Other tasks and the event loop wait while so many records are put into batches.
+    static let recordsPerLock = 256
+
+    let template: ProducerRecord
+    let count: Int
+    let fill: @Sendable (Int, inout ProducerRecord) -> Void
+
+    /// - Parameter fill: sets the key, the value, the headers and the timestamp of the record with this
+    ///   index. It runs under the producer's lock.
+    package init(
+        topic: String, partition: Int32?, count: Int,
+        fill: @escaping @Sendable (Int, inout ProducerRecord) -> Void
+    ) {
+        template = ProducerRecord(topic: topic, value: nil, partition: partition)
+        (self.count, self.fill) = (count, fill)
+    }
+}
+
 /// Sees the records that a client sends and their results, for tracing, counting or checking.
 public protocol ProducerInterceptor: Sendable {
     /// Called on the sending task, after the codecs and before the partitioner. It may change the

@@ -77,6 +77,14 @@ public struct KafkaTransaction: Sendable {
         }
     }
 
+    /// Adds many records without waiting for their delivery, and returns that of the last one.
+    package nonisolated(nonsending) func enqueue(all bulk: RecordBulk) async throws -> Delivery? {
+        var deliveries = DeliveryRuns()
+        do { return try await owner.producer.submit(bulk, observer, into: &deliveries) } catch {
+            throw dooming(error)
+        }
+    }
+
     /// Adds a record to the transaction and waits until it is in the log. It becomes visible with
     /// the commit. The parameters are those of `Kafka.send`.
     @discardableResult

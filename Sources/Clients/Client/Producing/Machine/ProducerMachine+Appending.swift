@@ -71,15 +71,20 @@ extension ProducerMachine {
         wait(for: try topic(named: name), with: nil, now: now)
     }
 
+    /// Ends the linger of all batches.
+    mutating func stopLingering(now: MonotonicTime) {
+        for partition in active { partition.seal() }
+        advance(now: now)
+    }
+
     /// Sends everything that was appended, and resumes the caller when all of it is complete.
     mutating func flush(now: MonotonicTime) -> WaitID {
         waitCount += 1
-        for partition in active { partition.seal() }
         flushes.append(
             Flush(
                 id: waitCount, serial: batchCount, remainingRecords: bufferedRecords,
                 failure: unreported?.error))
-        advance(now: now)
+        stopLingering(now: now)
         return waitCount
     }
 
