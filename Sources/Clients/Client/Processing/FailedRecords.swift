@@ -4,11 +4,6 @@ internal import ApusRecordFormat
 /// Writes a consumer service's retry topics and dead letters, so that no record is too large for
 /// the service to get past it.
 struct FailedRecords {
-    private static let limitName = "max.message.bytes"
-    /// A copy may be far larger than the source's limit, which counts compressed bytes.
-    private static let generousLimit = 64 << 20
-    private static let roomForHeaders = 64 << 10
-
     let kafka: Kafka
     let plan: RetryPlan
 
@@ -23,26 +18,12 @@ struct FailedRecords {
         let missing = plan.targets.filter { (try? known.topic($0)) == nil }
         if missing.isEmpty { return }
         let partitions = (try? known.topic(source)).map { Int32(clamping: $0.partitions.count) }
-        var limits = [Self.generousLimit]
-        // The service may not be allowed to read the source's settings.
-        if partitions != nil, let settings = try? await kafka.admin.settings(ofTopic: source),
-            let limit = settings[Self.limitName].flatMap({ Int32($0) })
-        {
-            let needed = min(Int(limit) + Self.roomForHeaders, Int(Int32.max))
-            limits = limits.filter { $0 > needed } + [needed]
-        }
-        for name in missing { try await create(name, partitions: partitions, limits: limits[...]) }
-    }
-
-    /// Uses the first limit that the cluster allows, or else its default.
-    private func create(_ name: String, partitions: Int32?, limits: ArraySlice<Int>) async throws {
-        let settings = limits.first.map { [Self.limitName: "\($0)"] } ?? [:]
-        do {
-            try await kafka.admin.createTopic(name, partitions: partitions, settings: settings)
-        } catch let error as KafkaError where error.kind == .topicExists {
-            return
-        } catch let error as KafkaError where error.kind == .rejected && !limits.isEmpty {
-            try await create(name, partitions: partitions, limits: limits.dropFirst())
+        for name in missing {
+            try await kafka.createTopic(forCopiesFrom: partitions == nil ? [] : [source]) { limit in
+                do {
+                    try await kafka.admin.createTopic(name, partitions: partitions, settings: limit)
+                } catch let error as KafkaError where error.kind == .topicExists {}
+            }
         }
     }
 
@@ -64,7 +45,7 @@ struct FailedRecords {
         kafka.cluster.events.post(
             .dataLost, .error,
             "\(subject) for \(letter.topic), so its dead letter has no value; raise that topic's "
-                + Self.limitName)
+                + Kafka.limitName)
     }
 
     /// Returns the error if the record is too large.
@@ -75,5 +56,37 @@ struct FailedRecords {
             return error
         }
         return nil
+    }
+}
+
+extension Kafka {
+    fileprivate static let limitName = "max.message.bytes"
+    /// A copy may be far larger than the source's limit, which counts compressed bytes.
+    private static let generousLimit = 64 << 20
+    private static let roomForHeaders = 64 << 10
+
+    /// Creates a topic that takes a copy of any record of the sources, as far as the cluster allows.
+    ///
+    /// - Parameter create: gets the setting of the size limit. While the cluster rejects it, it is
+    ///   called again with a smaller one, and at last with none.
+    package nonisolated(nonsending) func createTopic(
+        forCopiesFrom sources: [String],
+        _ create: nonisolated(nonsending) ([String: String]) async throws -> Void
+    ) async throws {
+        var needed: Int?
+        for source in sources {
+            // The program may not be allowed to read the source's settings.
+            guard let settings = try? await admin.settings(ofTopic: source),
+                let limit = settings[Self.limitName].flatMap({ Int32($0) })
+            else { continue }
+            needed = max(needed ?? 0, min(Int(limit) + Self.roomForHeaders, Int(Int32.max)))
+        }
+        let generous = Self.generousLimit > needed ?? 0 ? Self.generousLimit : nil
+        for case let limit? in [generous, needed] {
+            do { return try await create([Self.limitName: "\(limit)"]) } catch let error
+                as KafkaError where error.kind == .rejected
+            {}
+        }
+        try await create([:])
     }
 }

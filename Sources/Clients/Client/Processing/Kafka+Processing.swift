@@ -1,4 +1,5 @@
-internal import ApusPrimitives
+package import ApusPrimitives
+package import ApusRecordFormat
 
 /// Which records of a partition `Kafka.process` handles one after another.
 public struct ProcessingOrder: Sendable, Hashable {
@@ -78,11 +79,38 @@ extension Kafka {
     ) async throws {
         let plan = try RetryPlan(topic.name, group: group, steps: retry, deadLetters: deadLetters)
         let codecs = Codecs(topic.key, topic.value)
-        let processor = try Processor(self, plan, concurrency: concurrency, order: order) { raw in
-            try await handler(ConsumerRecord(raw: raw, codecs: codecs))
-        }
-        try await processor.run(
-            settings ?? self.settings.consumer,
+        let service = ConsumerService(
+            kafka: self, plan: plan, settings: settings ?? self.settings.consumer
+        ) { try await handler(ConsumerRecord(raw: $0, codecs: codecs)) }
+        try await service.run(
+            concurrency: concurrency, order: order,
             preparing: (topic.key.preparation, topic.value.preparation))
+    }
+
+    /// Like `process`, for `EventLog`, whose handler does its own retries. Running handlers are
+    /// cancelled as soon as the call ends.
+    ///
+    /// - Parameters:
+    ///   - steps: those of the handler's codecs.
+    ///   - failure: gives the error with which a loss ends the call.
+    ///   - handler: returns false if the record is not finished.
+    package func schedule(
+        _ topic: String, group: String, concurrency: Int, order: ProcessingOrder,
+        until end: ReadEnd, settings: ConsumerSettings,
+        preparing steps: (key: CodecPreparation?, value: CodecPreparation?),
+        failure: @escaping @Sendable (DataLoss) -> any Error,
+        _ handler:
+            @escaping @Sendable (RecordPlace, _ content: Bytes, _ partition: Int, RetryWait)
+            async throws -> Bool
+    ) async throws {
+        let processor = try Processor(
+            self, concurrency: concurrency, order: order, grace: .zero,
+            handler: { raw, wait in
+                let number = Int(raw.batch.partition.partition.rawValue)
+                return try await handler(raw.place, raw.batch.records.content, number, wait)
+            })
+        try await processor.run(
+            [topic], group: group, until: end, settings, preparing: steps,
+            hooks: ConsumerHooks(dataLost: { processor.fail(failure($0)) }))
     }
 }

@@ -2,12 +2,28 @@ internal import ApusPrimitives
 internal import ApusRecordFormat
 internal import Synchronization
 
-/// Runs one call of `Kafka.process`: feeds a consumer's records into a `WorkSchedule`, and carries
-/// out its effects.
+/// Lets a handler wait between two attempts without holding up a rebalance or a shutdown.
+package struct RetryWait: Sendable {
+    fileprivate let cluster: Cluster
+    fileprivate let stopping: Promise<Void>
+
+    /// Returns false as soon as the record's partition is given up.
+    package func pause(milliseconds: Int64) async throws -> Bool {
+        let end = cluster.clock.monotonic().adding(milliseconds: milliseconds)
+        return try await cluster.timers.wait(for: stopping, until: end) == nil
+    }
+}
+
+/// Calls a handler for the records of a group's member: feeds them into a `WorkSchedule`, and carries
+/// out its effects. The member goes on asking for records, however long the handlers take.
 ///
 /// Handlers run in unstructured tasks, because they outlast the cancellation of the call and are
 /// cancelled by partition. `run` returns only when all of them have ended.
 final class Processor: Sendable {
+    /// Returns false if the record is not finished. What it throws ends the call.
+    typealias Handler = @Sendable (RawRecord, RetryWait) async throws -> Bool
+    /// The earliest time at which a record may be handled, given the present time.
+    typealias DueTime = @Sendable (RawRecord, Timestamp) -> Timestamp
     private typealias Schedule = WorkSchedule<RawRecord>
 
     private struct Running {
@@ -24,28 +40,27 @@ final class Processor: Sendable {
         var alarm = Promise<Void>()
         var failure: (any Error)?
         var isEnding = false
-        /// `outageTimeout`, in milliseconds.
-        var outageLimit = Int64.max
+        /// Succeeds once no record is left.
+        var emptied: Promise<Void>?
     }
 
     private let kafka: Kafka
-    private let plan: RetryPlan
     private let order: ProcessingOrder
-    private let handler: @Sendable (RawRecord) async throws -> Void
+    private let grace: Duration
+    private let dueTime: DueTime
+    private let handler: Handler
     private let state: Mutex<State>
 
     private var cluster: Cluster { kafka.cluster }
-    private var copies: FailedRecords { FailedRecords(kafka: kafka, plan: plan) }
 
+    /// - Parameter grace: how long running handlers may go on when the call ends.
     init(
-        _ kafka: Kafka, _ plan: RetryPlan, concurrency: Int, order: ProcessingOrder,
-        handler: @escaping @Sendable (RawRecord) async throws -> Void
+        _ kafka: Kafka, concurrency: Int, order: ProcessingOrder, grace: Duration,
+        dueTime: @escaping DueTime = { _, _ in Timestamp(.min) }, handler: @escaping Handler
     ) throws {
         try Self.check(concurrency: concurrency)
-        guard plan.targets.isEmpty || kafka.settings.producer.acks != .none else {
-            throw KafkaError(.invalidSettings, "retry topics and dead letters need acks=1 or all")
-        }
-        (self.kafka, self.plan, self.order, self.handler) = (kafka, plan, order, handler)
+        (self.kafka, self.order, self.grace) = (kafka, order, grace)
+        (self.dueTime, self.handler) = (dueTime, handler)
         let limits = Schedule.Limits(concurrency: concurrency, window: max(16 * concurrency, 2000))
         state = Mutex(State(schedule: Schedule(limits)))
     }
@@ -56,28 +71,33 @@ final class Processor: Sendable {
         }
     }
 
-    /// - Parameter steps: those of the handler's codecs. The consumer runs them.
+    /// - Parameters:
+    ///   - steps: those of the handler's codecs. The consumer runs them.
+    ///   - own: only `assigned` and `dataLost` are called.
     func run(
-        _ given: ConsumerSettings,
-        preparing steps: (key: CodecPreparation?, value: CodecPreparation?)
+        _ topics: [String], group: String, until end: ReadEnd = .never, _ given: ConsumerSettings,
+        preparing steps: (key: CodecPreparation?, value: CodecPreparation?),
+        hooks own: ConsumerHooks
     ) async throws {
         var (key, value) = (RecordCodec<KafkaBytes?>.bytes, RecordCodec<KafkaBytes?>.bytes)
         (key.preparation, value.preparation) = steps
-        try await copies.createTopics()
-        state.withLock { $0.outageLimit = given.outageLimit }
         var settings = given
         settings.commitMode = .marked
         let hooks = ConsumerHooks(
-            assigned: { await self.assign($0, skipsOldRecords: given.start != .earliest) },
+            assigned: { change in
+                await own.assigned?(change)
+                self.assign(change)
+            },
             revoked: { await self.giveUp($0.partitions.map(\.base), cancelling: false) },
-            lost: { await self.giveUp($0.partitions.map(\.base), cancelling: true) })
+            lost: { await self.giveUp($0.partitions.map(\.base), cancelling: true) },
+            dataLost: own.dataLost)
         defer { state.withLock { $0.consumer = nil } }
         try await kafka.consume(
-            .topics(plan.stages.map(\.topic)), key: key, value: value, group: plan.group,
-            settings: settings, hooks: hooks
+            .topics(topics), key: key, value: value, group: group, until: end, settings: settings,
+            hooks: hooks
         ) { records in
             let end = await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { for try await batch in records.batches { self.add(batch) } }
+                group.addTask { try await self.feed(records) }
                 group.addTask { try await self.keepTime() }
                 defer { group.cancelAll() }
                 return await group.nextResult()
@@ -92,19 +112,7 @@ final class Processor: Sendable {
 
     // MARK: Partitions
 
-    private func assign(_ change: PartitionChange, skipsOldRecords: Bool) async {
-        let retries = change.partitions.filter { $0.topic.exact != plan.stages[0].topic.exact }
-        do {
-            // Wherever the group starts in the source, it must not skip its own retries.
-            if skipsOldRecords, !retries.isEmpty {
-                let committed = try await kafka.admin.committedOffsets(of: plan.group)
-                for partition in retries where committed[partition] == nil {
-                    try? change.consumer.seek(partition, to: .earliest)
-                }
-            }
-        } catch {
-            return fail(error)
-        }
+    private func assign(_ change: PartitionChange) {
         state.withLock { state in
             state.consumer = change.consumer
             if !state.isEnding { state.schedule.assign(change.partitions.map(\.base)) }
@@ -137,7 +145,7 @@ final class Processor: Sendable {
                 state.isEnding = true
                 return state.schedule.assigned
             })
-        let deadline = cluster.clock.monotonic().adding(kafka.settings.closeTimeout)
+        let deadline = cluster.clock.monotonic().adding(grace)
         let limit = cluster.task { [self] in
             try? await cluster.timers.sleep(until: deadline)
             for task in tasks { task.cancel() }
@@ -147,7 +155,8 @@ final class Processor: Sendable {
         await limit.value
     }
 
-    private func fail(_ error: any Error) {
+    /// Ends `run` with this error, unless there is an earlier one.
+    func fail(_ error: any Error) {
         let alarm = state.withLock { state in
             state.failure = state.failure ?? KafkaError.wrapping(error)
             state.isEnding = true
@@ -159,12 +168,31 @@ final class Processor: Sendable {
 
     // MARK: Records
 
+    /// Returns when the member is at its end, and all records are finished.
+    private func feed(_ records: ConsumerRecords<KafkaBytes?, KafkaBytes?>) async throws {
+        let interval = min(records.consumer.driver.settings.maxPollInterval / 4, .seconds(1))
+        while true {
+            // Read first: a revocation empties the schedule too, and its records may come back.
+            let wasEmpty = state.withLock { $0.schedule.isEmpty }
+            if let batch = try await records.nextBatch(within: nil) {
+                add(batch)
+                continue
+            }
+            if wasEmpty { return }
+            let emptied = Promise<Void>()
+            step { state, _ in state.emptied = emptied }
+            // A member that stopped asking would lose its partitions.
+            try await cluster.timers.wait(
+                for: emptied, until: cluster.clock.monotonic().adding(interval))
+        }
+    }
+
     private func add(_ batch: ConsumerBatch<KafkaBytes?, KafkaBytes?>) {
         let now = cluster.clock.wall()
         var isAnyHeld = false
         step { state, effects in
             for raw in batch.records {
-                let due = plan.dueTime(of: raw, now: now)
+                let due = dueTime(raw, now)
                 isAnyHeld = isAnyHeld || due > now
                 state.schedule.add(
                     raw, to: raw.batch.partition, lane: order.lane(of: raw.rawKey),
@@ -193,7 +221,7 @@ final class Processor: Sendable {
 
     /// The effects run under the lock, so that the consumer gets them in order.
     private func step(_ input: (inout State, inout [Schedule.Effect]) -> Void) {
-        state.withLock { state in
+        let emptied: Promise<Void>? = state.withLock { state in
             var effects: [Schedule.Effect] = []
             input(&state, &effects)
             for effect in effects {
@@ -204,14 +232,19 @@ final class Processor: Sendable {
                 case .resume(let partition): state.consumer?.resume([KafkaPartition(partition)])
                 }
             }
+            return state.emptied != nil && state.schedule.isEmpty ? state.emptied.take() : nil
         }
+        emptied?.succeed()
     }
 
     private func start(_ ticket: Schedule.Ticket, _ record: RawRecord) -> Running {
         let stopping = Promise<Void>()
         let task = cluster.task { [self] in
             var isFinished = false
-            do { isFinished = try await handle(record, until: stopping) } catch {
+            do {
+                isFinished = try await handler(
+                    record, RetryWait(cluster: cluster, stopping: stopping))
+            } catch {
                 if !Task.isCancelled { fail(error) }
             }
             step { state, effects in
@@ -221,49 +254,5 @@ final class Processor: Sendable {
             }
         }
         return Running(task: task, stopping: stopping)
-    }
-
-    /// Returns false if the partition is given up before the record is finished.
-    private func handle(_ record: RawRecord, until stopping: Promise<Void>) async throws -> Bool {
-        if plan.isForeign(record) { return true }
-        var failures = 0
-        while true {
-            do {
-                try await handler(record)
-                // A cancelled handler may have returned before its work was complete.
-                return !Task.isCancelled
-            } catch {
-                // A handler that was cancelled says nothing about its record.
-                try Task.checkCancellation()
-                failures += 1
-                cluster.events.post(
-                    .handlerFailed, .warning,
-                    "offset \(record.place.offset) of \(record.batch.partition): \(error)")
-                let stage = plan.stages[plan.stage(of: record)]
-                guard !RetryPlan.isFatal(error), let pause = stage.pause(afterFailures: failures)
-                else { return try await copy(record, after: error, until: stopping) }
-                let next = cluster.clock.monotonic().adding(milliseconds: pause)
-                if try await cluster.timers.wait(for: stopping, until: next) != nil { return false }
-            }
-        }
-    }
-
-    /// Waits out an outage of the next topic. Returns false if the partition is given up meanwhile.
-    private func copy(_ record: RawRecord, after error: any Error, until stopping: Promise<Void>)
-        async throws -> Bool
-    {
-        if plan.copy(of: record, error: error, now: cluster.clock.wall()) == nil { throw error }
-        let end = cluster.clock.monotonic().adding(milliseconds: state.withLock { $0.outageLimit })
-        while true {
-            do {
-                try await copies.write(record, error: error)
-                return true
-            } catch let failure as KafkaError
-                where failure.isOutage && cluster.clock.monotonic() < end
-            {
-                let next = cluster.clock.monotonic().adding(milliseconds: 1000)
-                if try await cluster.timers.wait(for: stopping, until: next) != nil { return false }
-            }
-        }
     }
 }

@@ -76,6 +76,9 @@ struct WorkSchedule<Item> {
         partitions.values.compactMap { $0.isStopping ? nil : $0.held?.due }.min()
     }
 
+    /// Whether every record is finished.
+    var isEmpty: Bool { partitions.values.allSatisfy(\.window.isEmpty) }
+
     var assigned: [TopicPartition] { Array(partitions.keys) }
 
     private func isActive(_ partition: TopicPartition) -> Bool {
