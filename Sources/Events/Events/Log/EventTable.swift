@@ -1,10 +1,11 @@
+internal import ApusPrimitives
 internal import LogCore
 internal import Synchronization
 
 extension EventLog {
     /// Reads the newest value of every key of a topic into memory.
     ///
-    /// - Throws: `decodingFailed`, which names the record.
+    /// - Throws: `decodingFailed`, which names the record, if the newest record of a key cannot be decoded.
     public func table<Key, Value>(_ topic: EventTopic<Key, Value>) async throws -> EventTable<
         Key, Value
     > {
@@ -18,15 +19,43 @@ extension EventLog {
 ///
 /// It changes only in `catchUp`, and while `follow` runs. Meanwhile it may show part of a transaction.
 /// Any number of tasks may share it.
+///
+/// While the newest record of a key cannot be decoded, `catchUp` and `follow` throw `decodingFailed`, and the
+/// key keeps the value that it had. A later record of that key ends this.
 public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    /// What a later record must have in order to replace one.
+    private enum Identity: Hashable {
+        case key(Key)
+        case undecodable(RecordBytes?)
+    }
+
+    private struct Change {
+        let partition: Int
+        let offset: Int64
+        let identity: Identity
+        /// nil for a deletion.
+        let value: Result<Value?, EventLogError>
+    }
+
     private struct Contents {
         var values: [Key: Value] = [:]
+        /// The newest records that cannot be decoded.
+        var failures: [Identity: Change] = [:]
         /// The next offset of each partition.
         var positions: [Int: Int64] = [:]
         /// nil before the first load.
         var topicID: String?
         /// When it last had the whole topic.
-        var completeAt = ContinuousClock.now
+        var completeAt = MonotonicTime(nanoseconds: 0)
+
+        mutating func apply(_ change: Change) {
+            guard case .success(let value) = change.value else {
+                failures[change.identity] = change
+                return
+            }
+            if !failures.isEmpty { failures[change.identity] = nil }
+            if case .key(let key) = change.identity { values[key] = value }
+        }
     }
 
     private let topic: EventTopic<Key, Value>
@@ -48,9 +77,18 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
     /// It reads the whole topic again if the topic was created again, if retention has passed the
     /// table, or if the last call was so long ago that compaction may have removed a deletion.
     public func catchUp() async throws {
-        let (began, id) = (ContinuousClock.now, try await backend.describe(topic.name).id)
+        try await load()
+        let first = contents.withLock { contents in
+            contents.failures.values.min { ($0.partition, $0.offset) < ($1.partition, $1.offset) }
+        }
+        _ = try first?.value.get()
+    }
+
+    private func load() async throws {
+        let (began, id) = (backend.runtime.now, try await backend.describe(topic.name).id)
         let isUsable = contents.withLock {
-            $0.topicID == id && began - $0.completeAt < Retention.trustedLag
+            $0.topicID == id
+                && .milliseconds(began.milliseconds(since: $0.completeAt)) < Retention.trustedLag
         }
         if isUsable {
             do {
@@ -60,12 +98,12 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         }
         let fresh = EventTable(topic, backend)
         try await fresh.read(until: .end)
-        let (values, positions) = fresh.contents.withLock { ($0.values, $0.positions) }
+        let loaded = fresh.contents.withLock { $0 }
         contents.withLock { contents in
             // Another task has loaded it meanwhile, and may have gone further.
             if contents.topicID == id, contents.completeAt > began { return }
-            contents = Contents(
-                values: values, positions: positions, topicID: id, completeAt: began)
+            contents = loaded
+            (contents.topicID, contents.completeAt) = (id, began)
         }
     }
 
@@ -77,7 +115,8 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
         }
     }
 
-    /// Returns early if the table has been loaded again meanwhile, with other positions.
+    /// Returns early if the table has been loaded again meanwhile, with other positions. Without an end, it
+    /// also returns after a record that cannot be decoded: only at the end is it known to be the newest.
     private func read(until stop: StopPoint) async throws {
         let (start, id) = contents.withLock { ($0.positions, $0.topicID) }
         var positions = start
@@ -91,31 +130,40 @@ public final class EventTable<Key: Hashable & Sendable, Value: Sendable>: Sendab
                 let changes = try (records ?? []).map(change)
                 let (before, after) = (positions, feed.positions)
                 positions.merge(after, uniquingKeysWith: max)
-                let isApplied = contents.withLock { contents in
+                let goesOn = contents.withLock { contents in
                     guard contents.topicID == id,
                         before.allSatisfy({ $1 <= contents.positions[$0] ?? 0 })
                     else { return false }
                     // Another task may have applied some of them.
-                    for (record, key, value) in changes
-                    where record.offset >= contents.positions[record.partition] ?? 0 {
-                        contents.values[key] = value
+                    for change in changes
+                    where change.offset >= contents.positions[change.partition] ?? 0 {
+                        contents.apply(change)
                     }
                     contents.positions.merge(after, uniquingKeysWith: max)
-                    return true
+                    return stop.isAtEnd || contents.failures.isEmpty
                 }
-                if !isApplied { return }
+                if !goesOn { return }
             }
         }
     }
 
-    private func change(of record: LogRecord) throws -> (LogRecord, Key, Value?) {
+    private func change(of record: LogRecord) throws -> Change {
         // A copy, because bytes that a codec keeps would hold the memory of all records beside them.
         let own = LogRecord(
             partition: record.partition, offset: record.offset, timestamp: record.timestamp,
             key: record.key, value: record.value,
             headers: topic.codecs.preparation == nil ? [] : record.headers)
-        let value: Value? = own.value == nil ? .none : .some(try topic.codecs.value(of: own))
-        return (own, try topic.codecs.key(of: own), value)
+        var identity = Identity.undecodable(own.key)
+        var value = Result<Value?, EventLogError>.success(nil)
+        do {
+            identity = .key(try topic.codecs.key(of: own))
+            if own.value != nil { value = .success(.some(try topic.codecs.value(of: own))) }
+        } catch let error as EventLogError where error.kind == .decodingFailed {
+            // A key that cannot be decoded can still be deleted.
+            if own.value != nil { value = .failure(error) }
+        }
+        return Change(
+            partition: own.partition, offset: own.offset, identity: identity, value: value)
     }
 }
 
