@@ -1,5 +1,6 @@
 internal import ApusClient
 internal import ApusEvents
+internal import ApusPrimitives
 internal import LogCore
 
 /// A `RecordFeed` on one of the client's consumers.
@@ -81,7 +82,7 @@ struct ConsumerFeed: RecordFeed {
 }
 
 /// A `ReadRequest` in the client's terms.
-private struct ReadPlan {
+struct ReadPlan {
     var group: String?
     var starts: [KafkaPartition: ReadStart] = [:]
     var end = ReadEnd.never
@@ -140,7 +141,7 @@ private struct ReadPlan {
 }
 
 /// Where a name begins in a topic, if its group is running already. Only a member can store that.
-private struct UnstoredStart: Sendable {
+struct UnstoredStart: Sendable {
     let name: String
     let topic: String
     let offsets: [Int64]
@@ -164,9 +165,10 @@ private struct UnstoredStart: Sendable {
 
     /// With a limit, because a consumer that has failed says so only when it is asked for records.
     func wait(atMost limit: Duration) async throws {
-        let began = ContinuousClock.now
-        while !wasAssigned.value, .now - began < limit {
-            try await Task.sleep(for: .milliseconds(20))
+        let runtime = backend.runtime
+        let began = runtime.now
+        while !wasAssigned.value, runtime.now.milliseconds(since: began) < limit.wholeMilliseconds {
+            try await runtime.sleep(milliseconds: 20)
         }
     }
 }

@@ -24,15 +24,21 @@ extension ReadStart {
     }
 }
 
-extension ProducerRecord {
-    init(_ record: NewRecord, of part: EventOutput.Part) {
+extension RecordBulk {
+    init(_ part: EventOutput.Part) {
+        let records = part.records
         self.init(
-            topic: part.topic, key: record.key.map { KafkaBytes($0.bytes) },
-            value: record.value.map { KafkaBytes($0.bytes) },
-            headers: record.headers.map {
+            topic: part.topic, partition: part.partition.map { Int32(clamping: $0) },
+            count: records.count
+        ) { index, record in
+            record.key = records[index].key.map { KafkaBytes($0.bytes) }
+            record.value = records[index].value.map { KafkaBytes($0.bytes) }
+            record.timestamp = records[index].timestamp
+            if record.headers.isEmpty, records[index].headers.isEmpty { return }
+            record.headers = records[index].headers.map {
                 KafkaHeader($0.name, $0.value.map { KafkaBytes($0.bytes) })
-            },
-            partition: part.partition.map { Int32(clamping: $0) }, timestamp: record.timestamp)
+            }
+        }
     }
 }
 
@@ -106,8 +112,8 @@ nonisolated(nonsending) func translating<Success>(
 /// Carries an error of the program's own closure through `translating`, which leaves it as it is.
 private struct OwnError: Error { let base: any Error }
 
-nonisolated(nonsending) func untranslated(_ body: nonisolated(nonsending) () async throws -> Void)
-    async throws
-{
-    do { try await body() } catch { throw OwnError(base: error) }
+nonisolated(nonsending) func untranslated<Success>(
+    _ body: nonisolated(nonsending) () async throws -> Success
+) async throws -> Success {
+    do { return try await body() } catch { throw OwnError(base: error) }
 }

@@ -38,18 +38,43 @@ package struct KafkaBackend: EventBackend {
     package func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool)
         async throws
     {
-        // First, because a program that may not create topics may still use those that exist.
-        do { return try await session.require(topic, asksAgain: true) } catch let error
-            as EventLogError
+        if try await exists(topic) { return }
+        let more = isState ? ["segment.bytes": "\(64 << 20)"] : [:]
+        try await translating { try await create(topic, partitions, keeping, settings: more) }
+    }
+
+    package func ensure(_ topic: String, partitions: Int, forCopiesFrom sources: [String])
+        async throws
+    {
+        if try await exists(topic) { return }
+        try await translating {
+            try await session.kafka.createTopic(forCopiesFrom: sources) {
+                try await create(topic, partitions, .forever, settings: $0)
+            }
+        }
+    }
+
+    /// Asked before a topic is created, because a program that may not create topics may still use those
+    /// that exist.
+    private func exists(_ topic: String) async throws -> Bool {
+        do { try await session.require(topic, asksAgain: true) } catch let error as EventLogError
             where error.kind == .unknownTopic
-        {}
+        {
+            return false
+        }
+        return true
+    }
+
+    /// Throws the client's errors.
+    private func create(
+        _ topic: String, _ partitions: Int, _ keeping: Retention, settings more: [String: String]
+    ) async throws {
         // Each is stated, because the cluster's defaults delete records.
         var settings = [
             "cleanup.policy": keeping.isCompacted ? "compact" : "delete",
             "retention.ms": "\(keeping.age?.wholeMilliseconds ?? -1)", "retention.bytes": "-1",
-        ]
+        ].merging(more) { $1 }
         if keeping.isCompacted { settings["delete.retention.ms"] = "86400000" }
-        if isState { settings["segment.bytes"] = "\(64 << 20)" }
         let session = try session
         let deadline =
             runtime.now.adding(
@@ -62,12 +87,10 @@ package struct KafkaBackend: EventBackend {
                 break
             } catch let error as KafkaError {
                 if error.kind == .topicExists { break }
-                // Nodes that start together may not all have joined yet.
-                guard error.code == ErrorCode.invalidReplicationFactor.rawValue,
-                    runtime.now < deadline
-                else {
-                    throw EventLogError.translating(error)
-                }
+                guard error.code == ErrorCode.invalidReplicationFactor.rawValue else { throw error }
+                // Nodes that start together may not all have joined yet. The error is translated, so that
+                // this wait is not repeated with another size limit.
+                guard runtime.now < deadline else { throw EventLogError.translating(error) }
                 try await runtime.sleep(milliseconds: 200)
             }
         }
@@ -174,11 +197,7 @@ package struct KafkaBackend: EventBackend {
         for part in output.parts { try await session.require(part.topic) }
         var sending = try await translating { try BulkSend(session.kafka) }
         do {
-            for part in output.parts {
-                for record in part.records {
-                    try await sending.add(ProducerRecord(record, of: part))
-                }
-            }
+            for part in output.parts { try await sending.add(RecordBulk(part)) }
             try await sending.wait()
         } catch {
             guard var error = EventLogError.translating(error) as? EventLogError else {

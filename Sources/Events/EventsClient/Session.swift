@@ -136,10 +136,7 @@ struct Session: Sendable {
         var last: [Place: Delivery] = [:]
         try await kafka.transaction(id: id.text) { transaction in
             for part in output.parts {
-                var delivery: Delivery?
-                for record in part.records {
-                    delivery = try await transaction.enqueue(ProducerRecord(record, of: part))
-                }
+                let delivery = try await transaction.enqueue(all: RecordBulk(part))
                 if let number = part.partition { last[Place(part.topic, number)] = delivery }
             }
             try await more(transaction)

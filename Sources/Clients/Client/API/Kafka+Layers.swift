@@ -65,8 +65,10 @@ extension Kafka {
             + (cluster.configuration.tls == nil ? "PLAINTEXT" : "SSL")
     }
 
-    package func report(_ kind: KafkaEvent.Kind, _ message: String) {
-        cluster.events.post(kind, .warning, message)
+    package func report(
+        _ kind: KafkaEvent.Kind, _ message: String, level: KafkaEvent.Level = .warning
+    ) {
+        cluster.events.post(kind, level, message)
     }
 }
 
@@ -74,16 +76,24 @@ extension Kafka {
 package struct BulkSend {
     private let producer: Producer
     private var deliveries = DeliveryRuns()
+    private var count = 0
 
     package init(_ kafka: Kafka) throws { producer = try kafka.producer() }
 
     package var isEmpty: Bool { deliveries.isEmpty }
 
-    package nonisolated(nonsending) mutating func add(_ record: ProducerRecord) async throws {
-        deliveries.append(try await producer.submit(record, .awaited))
+    package nonisolated(nonsending) mutating func add(_ bulk: RecordBulk) async throws {
+        count += bulk.count
+        try await producer.submit(bulk, .awaited, into: &deliveries)
     }
 
-    package nonisolated(nonsending) func wait() async throws { try await deliveries.wait() }
+    /// A few records linger, so that those of many tasks share a batch. Many fill batches of their own.
+    package nonisolated(nonsending) func wait() async throws {
+        if count >= RecordBulk.recordsPerLock {
+            producer.withState { $0.machine.stopLingering(now: producer.clock.monotonic()) }
+        }
+        try await deliveries.wait()
+    }
 }
 
 extension KafkaError {

@@ -12,6 +12,8 @@ package protocol EventBackend: Sendable {
 
     /// Creates the topic unless it exists.
     func ensure(_ topic: String, partitions: Int, keeping: Retention, isState: Bool) async throws
+    /// Likewise, for a topic that keeps all records, and takes a copy of any record of the sources.
+    func ensure(_ topic: String, partitions: Int, forCopiesFrom sources: [String]) async throws
     func describe(_ topic: String) async throws -> TopicFacts
     /// Describes several topics with one request. Throws `unknownTopic` if one is missing.
     func describe(_ topics: [String]) async throws -> [TopicFacts]
@@ -51,11 +53,17 @@ package protocol EventBackend: Sendable {
 
     /// Tells the program that a reader keeps retrying, or that a job gives no results.
     func reportStall(_ message: String)
+    /// Tells the program that a record's contents could not be kept.
+    func reportLoss(_ message: String)
 
     nonisolated(nonsending) func read(
         _ request: ReadRequest,
         _ body: nonisolated(nonsending) (any RecordFeed) async throws -> Void
     ) async throws
+
+    /// Calls the request's handler for each record, and commits what is finished. When a handler throws or
+    /// the task is cancelled, the running handlers are cancelled, and no further one starts.
+    func process(_ request: ProcessRequest) async throws
 
     /// Lends a feed of the partitions that this instance gets of the request's topics.
     nonisolated(nonsending) func work(
@@ -101,6 +109,26 @@ package struct WorkRequest: Sendable {
     package let instance: String?
     /// nil without state.
     package var claim: StateClaim?
+}
+
+/// What `EventBackend.process` reads, and what it does with each record.
+package struct ProcessRequest: Sendable {
+    /// Waits for so many milliseconds. Returns false as soon as the record's partition is given up.
+    package typealias Pause = @Sendable (Int64) async throws -> Bool
+
+    package let topic: String
+    package let name: String
+    package let stop: StopPoint
+    /// With 1, the records of a partition are handled in order. Otherwise those of a key are.
+    package let concurrency: Int
+    /// They pass on the bytes, and have the asynchronous steps of the handler's codecs.
+    package let codecs: (key: RecordCodec<RecordBytes?>, value: RecordCodec<RecordBytes?>)
+    /// Returns false if the record is not finished, because a pause was cut short.
+    package let handler: @Sendable (LogRecord, Pause) async throws -> Bool
+
+    package var reading: ReadRequest {
+        ReadRequest(topic: topic, start: .named(name, otherwise: .earliest), stop: stop)
+    }
 }
 
 /// What a `RecordFeed` reads.

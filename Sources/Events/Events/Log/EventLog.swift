@@ -119,13 +119,13 @@ public struct EventLog: Sendable {
         return name
     }
 
-    /// Creates a topic for records that `source` could not handle. It keeps them all.
+    /// Creates a topic for records of the sources that could not be handled. It keeps them all.
     func ensureSideTopic(_ name: String, partitions: Int, sources: [String]) async throws {
         guard !sources.contains(name) else {
             throw EventLogError(
                 .invalidArgument, "late records and dead letters cannot go to the input \(name)")
         }
-        try await backend.ensure(name, partitions: partitions, keeping: .forever, isState: false)
+        try await backend.ensure(name, partitions: partitions, forCopiesFrom: sources)
     }
 }
 
