@@ -8,7 +8,7 @@ enum Cell {
     case decimal(Double)
     case flag(Bool)
 
-    /// nil for what is no number. An unknown number is less than all others.
+    /// nil if the cell is not a number. An unknown number is less than all others.
     var magnitude: Double? {
         switch self {
         case .number(let number), .count(let number), .bytes(let number): Double(number ?? .min)
